@@ -154,20 +154,24 @@ kmod:
 kmod-codec:
 	$(MAKE) -C kmod codec-test
 
-# The module in User-mode Linux, which is built once, against a cluster on this machine. Needs root.
-UML ?= $(HOME)/.cache/eggsfs/uml
+# The module in User-mode Linux with KASAN, lockdep and kmemleak, against a cluster on this machine. Needs root.
+UML_DEBUG ?= $(HOME)/.cache/eggsfs/uml-debug
 # Parts of the test, such as PARTS='names files'; by default all.
 PARTS ?=
-kmod-test: deps-kmod build kmod kmod-codec uml
-	UML=$(UML) PARTS='$(PARTS)' kmod/test.sh
+kmod-test: deps-kmod build kmod kmod-codec
+	kmod/tests/uml.sh $(UML_DEBUG) debug
+	kmod/tests/bugs.sh $(UML_DEBUG)
+	UML=$(UML_DEBUG) LEAKS=1 PARTS='$(PARTS)' kmod/test.sh
 
 # The same in QEMU with two processors. The first run builds a Linux for it.
 SMP ?= $(HOME)/.cache/eggsfs/smp
 kmod-smp: deps-kmod build
 	scripts/deps.sh smp
-	test -e $(SMP)/Module.symvers || kmod/tests/uml.sh $(SMP) smp
+	kmod/tests/uml.sh $(SMP) smp
 	UML=$(SMP) PARTS='$(or $(PARTS),smp names files)' kmod/test.sh
 
+# Debian's User-mode Linux, which is faster.
+UML ?= $(HOME)/.cache/eggsfs/uml
 uml: deps-kmod
 	@test -x $(UML)/linux || kmod/tests/uml.sh $(UML)
 
@@ -215,10 +219,10 @@ python-test: $(if $(EGGSFS_PROGRAMS),,build)
 applications: build
 	python3 chaos/applications/run.py --programs $(BIN) $(ARGS)
 
-# Pages that tests compare with the code.
+# Pages, and the codec of the kernel client, that tests compare with the code.
 .PHONY: reference
 reference: build
-	UPDATE_EXPECT=1 $(CARGO) nextest run --release --locked $(TESTS) -E 'test(/the_page_of_/)'
+	UPDATE_EXPECT=1 $(CARGO) nextest run --release --locked $(TESTS) -E 'test(/the_page_of_|the_kernel_codec/)'
 
 bench: $(MEASURED) limits
 	$(BENCH) $(ARGS)

@@ -22,7 +22,7 @@ codec-test:
 	mkdir -p $(BUILD)
 	tests/golden.sh $(GOLDEN) >$(BUILD)/golden.inc
 	$(CC) -std=gnu11 -Wall -Wextra -Werror -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -I$(BUILD) \
-		-o $(BUILD)/codec tests/codec.c wire.c messages.c changes.c erasure.c
+		-o $(BUILD)/codec tests/codec.c wire.c protocol.c messages.c changes.c erasure.c
 	$(BUILD)/codec
 
 test: codec-test

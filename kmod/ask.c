@@ -95,7 +95,7 @@ static int ask(struct quest *quest, const struct eggs_message *message, struct e
 			quest->node = next_replica(group, 0, group->leader);
 		asked = quest->node;
 		err = ask_node(quest, map, message, call, r);
-		if (!outcome->elsewhere || outcome->refusal == EGGS_LOCKED)
+		if (!outcome->elsewhere || outcome->refusal == wire_refusal_is_locked)
 			WRITE_ONCE(cluster->leaders[quest->group], asked);
 		else
 			quest->node = next_replica(group, asked, outcome->leader);
@@ -113,7 +113,7 @@ static int ask(struct quest *quest, const struct eggs_message *message, struct e
 			eggs_map_refresh(cluster, 1000); /* replicas may have moved */
 		if (!outcome->leader || quest->attempt > 3)
 			schedule_timeout_killable(msecs_to_jiffies(min(20 * quest->attempt, 500U)));
-		if (outcome->refusal == EGGS_LOCKED)
+		if (outcome->refusal == wire_refusal_is_locked)
 			return err;
 	}
 }

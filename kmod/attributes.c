@@ -7,7 +7,7 @@
 void eggsfs_begin_attributes(struct inode *inode, const struct eggs_new_attributes *new)
 {
 	s64 now = ktime_get_real_ns();
-	struct eggs_attributes attributes = {
+	struct wire_attributes attributes = {
 		.inode = inode->i_ino,
 		.links = 1,
 		.mode = new->mode,
@@ -67,7 +67,7 @@ static struct eggs_attribute_change change_of(const struct inode *inode, const s
 static int change_attributes(struct inode *inode, const struct eggs_attribute_change *wanted)
 {
 	struct eggs_change *change = eggs_change_new(0);
-	struct eggs_attributes attributes;
+	struct wire_attributes attributes;
 	int err;
 
 	if (!change)

@@ -6,7 +6,8 @@
  * gives any range of bytes. What is missing, damaged or late is made from the same pages of any D
  * other blocks.
  *
- * No page is used before its sum was compared.
+ * Whole pages are received straight into the page cache. They stay locked and not up to date until
+ * their sums were compared.
  */
 #include <linux/highmem.h>
 #include <linux/slab.h>
@@ -37,12 +38,12 @@ struct part {
 	const struct eggsfs_sink *sink;
 	bool is_patient;
 	bool saw_damage;
-	struct piece wanted[EGGS_DATA_MAX];
+	struct piece wanted[EGGS_DATA_BLOCKS_MAX];
 };
 
 /*
  * Copies bytes of the file to where they belong in the pages. Those that are outside of them are
- * left out.
+ * left out. Without @bytes it fills in zeros.
  */
 void eggsfs_fill(const struct eggsfs_sink *sink, u64 pos, const u8 *bytes, size_t len)
 {
@@ -53,7 +54,8 @@ void eggsfs_fill(const struct eggsfs_sink *sink, u64 pos, const u8 *bytes, size_
 
 		if (before >= len)
 			return;
-		bytes += before;
+		if (bytes)
+			bytes += before;
 		len -= before;
 		pos = sink->pos;
 	}
@@ -61,23 +63,58 @@ void eggsfs_fill(const struct eggsfs_sink *sink, u64 pos, const u8 *bytes, size_
 		return;
 	len = min_t(u64, len, end - pos);
 	while (len) {
+		struct page *page = sink->pages[(pos - sink->pos) >> PAGE_SHIFT];
 		size_t at = offset_in_page(pos);
 		size_t now = min_t(size_t, len, PAGE_SIZE - at);
 
-		memcpy_to_page(sink->pages[(pos - sink->pos) >> PAGE_SHIFT], at, bytes, now);
+		if (bytes) {
+			memcpy_to_page(page, at, bytes, now);
+			bytes += now;
+		} else {
+			memzero_page(page, at, now);
+		}
 		pos += now;
-		bytes += now;
 		len -= now;
 	}
+}
+
+/* Where a page of a data block is in the extent, in bytes. */
+static u64 offset_of_page(const struct eggs_extent *extent, u8 index, u32 page)
+{
+	u32 cell_pages = extent->cell_bytes / EGGS_PAGE_BYTES;
+	u64 cell = (u64)(page / cell_pages) * extent->data + index;
+
+	return cell * extent->cell_bytes + (u64)(page % cell_pages) * EGGS_PAGE_BYTES;
+}
+
+/* The page of the sink that holds just this page of a data block, or NULL. */
+static struct page *cache_page(const struct part *part, u8 index, u32 page)
+{
+	const struct eggsfs_sink *sink = part->sink;
+	u64 at = offset_of_page(part->extent, index, page), pos = part->extent->offset + at;
+
+	if (PAGE_SIZE != EGGS_PAGE_BYTES || offset_in_page(pos) || pos < sink->pos ||
+	    (pos - sink->pos) >> PAGE_SHIFT >= sink->count || at + PAGE_SIZE > part->extent->size)
+		return NULL;
+	return sink->pages[(pos - sink->pos) >> PAGE_SHIFT];
+}
+
+/* The same for all wanted pages of the block. NULL without memory: the pages are copied then. */
+static struct page **cache_pages(const struct part *part, u8 index)
+{
+	const struct piece *piece = &part->wanted[index];
+	struct page **pages = kmalloc(sizeof(*pages) * (piece->end - piece->first), GFP_KERNEL);
+
+	for (u32 page = piece->first; pages && page < piece->end; page++)
+		pages[page - piece->first] = cache_page(part, index, page);
+	return pages;
 }
 
 /* Puts a page of a data block where the file has it. */
 static void put_page_of_block(const struct part *part, u8 index, u32 page, const u8 *bytes)
 {
 	const struct eggs_extent *extent = part->extent;
-	u32 cell_pages = extent->cell_bytes / EGGS_PAGE_BYTES;
-	u64 cell = (u64)(page / cell_pages) * extent->data + index;
-	u64 at = cell * extent->cell_bytes + (u64)(page % cell_pages) * EGGS_PAGE_BYTES;
+	u64 at = offset_of_page(extent, index, page);
 
 	if (at < extent->size)
 		eggsfs_fill(part->sink, extent->offset + at, bytes,
@@ -118,7 +155,10 @@ static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last
 		      piece->end - piece->first);
 	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
 	message.pages = piece->end - piece->first;
+	if (index < part->extent->data && piece == &part->wanted[index])
+		message.targets = cache_pages(part, index);
 	call = eggs_call_start(&part->cluster->transport, &address, &message, timeout_ms);
+	kfree(message.targets);
 	if (IS_ERR(call))
 		return false;
 	piece->call = call;
@@ -189,8 +229,8 @@ static int finish(struct part *part, u8 index, struct piece *piece)
  */
 struct sources {
 	unsigned int count;
-	u8 from[EGGS_DATA_MAX];
-	const struct piece *pieces[EGGS_DATA_MAX];
+	u8 from[EGGS_DATA_BLOCKS_MAX];
+	const struct piece *pieces[EGGS_DATA_BLOCKS_MAX];
 	struct piece own[EGGS_CELLS_MAX];
 };
 
@@ -243,7 +283,7 @@ static int gather(struct part *part, u8 wanted, const struct piece *range, struc
 static void decode(struct part *part, u8 wanted, const struct piece *range,
 		   const struct sources *sources, u8 *buffer)
 {
-	u8 factors[EGGS_DATA_MAX];
+	u8 factors[EGGS_DATA_BLOCKS_MAX];
 	unsigned int i;
 	u32 page;
 
@@ -268,8 +308,12 @@ static void put_piece(struct part *part, u8 index, const struct piece *piece)
 	u32 page;
 
 	for (page = piece->first; page < piece->end; page++) {
-		void *bytes = kmap_local_page(piece->call->pages[page - piece->first].bv_page);
+		struct page *received = piece->call->pages[page - piece->first].bv_page;
+		void *bytes;
 
+		if (received == cache_page(part, index, page))
+			continue;
+		bytes = kmap_local_page(received);
 		put_page_of_block(part, index, page, bytes);
 		kunmap_local(bytes);
 	}

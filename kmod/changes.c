@@ -5,498 +5,387 @@
  */
 #include "changes.h"
 
-enum { SHARD_CHANGE = 1, CDC_RUN = 0, QUERY_DIRECTORY = 5 };
-enum {
-	CHANGE_ADD_INLINE = 1,
-	CHANGE_ADD_HOLE,
-	CHANGE_ADD_EXTENT,
-	CHANGE_REPLACE_BLOCKS,
-	CHANGE_CERTIFY_EXTENT,
-	CHANGE_PUBLISH,
-	CHANGE_CREATE_FILE,
-	CHANGE_SYMLINK,
-	CHANGE_KEEP_ALIVE,
-	CHANGE_SCRAP,
-	CHANGE_UNLINK,
-	CHANGE_ADD_NAME,
-	CHANGE_RENAME,
-	CHANGE_SET_ATTRIBUTES,
-	CHANGE_RESERVE = 35,
-	CHANGE_RESERVE_NAME,
-	CHANGE_SET_XATTR,
-	CHANGE_REMOVE_XATTR,
-};
-enum { CDC_MAKE_DIRECTORY, CDC_REMOVE_DIRECTORY, CDC_RENAME, CDC_LINK = 4 };
-enum { CDC_DONE, CDC_MADE };
-enum {
-	REPLY_DONE = 0,
-	REPLY_DIRECTORY = 6,
-	REPLY_PLACED = 13,
-	REPLY_LINKED = 14,
-	REPLY_RESERVED = 19,
-};
-enum { BLOCK_WRITE = 0, BLOCK_WRITTEN = 0, BLOCK_NO_SPACE = 7, BLOCK_OVERLOADED = 10 };
-enum { CONTENT_INLINE, CONTENT_PROOFS };
-enum { POLICY_SNAPSHOT, POLICY_EXTENT, POLICY_CLASS, POLICY_STRIPE, POLICY_INLINE };
+/* Fields that many changes have. */
+#define NAME(n) .dir = (n)->dir, .name = { (n)->name, (n)->len }
+#define TRANSIENT(t) .file = (t)->file, .cookie = (t)->cookie
+
+static struct wire_new_attributes new_attributes(const struct eggs_new_attributes *a)
+{
+	return (struct wire_new_attributes){ .mode = a->mode,
+					     .uid = a->uid,
+					     .gid = a->gid,
+					     .mtime = { a->has_mtime, a->mtime },
+					     .atime = { a->has_atime, a->atime } };
+}
+
+static struct wire_option_new_time new_time(enum eggs_time set, s64 time)
+{
+	return (struct wire_option_new_time){
+		.is_some = set != EGGS_TIME_KEPT,
+		.value.kind = set == EGGS_TIME_AT ? wire_new_time_is_at : wire_new_time_is_now,
+		.value.at = time,
+	};
+}
 
 void eggs_put_change_head(struct eggs_writer *w, u8 shard, u64 client, u64 sequence)
 {
-	eggs_put_u8(w, shard);
-	eggs_put_int(w, SHARD_CHANGE);
-	eggs_put_int(w, client);
-	eggs_put_int(w, sequence);
+	struct wire_shard_call call = {
+		.shard = shard,
+		.request.kind = wire_shard_request_is_change,
+		.request.change.id = { .client = client, .sequence = sequence },
+	};
+
+	wire_put_shard_call(w, &call);
 }
 
 void eggs_put_transaction_head(struct eggs_writer *w, u64 client, u64 sequence)
 {
-	eggs_put_int(w, CDC_RUN);
-	eggs_put_int(w, client);
-	eggs_put_int(w, sequence);
-}
-
-static void put_name(struct eggs_writer *w, const struct eggs_name *name)
-{
-	eggs_put_int(w, name->dir);
-	eggs_put_bytes(w, name->name, name->len);
-}
-
-static void put_optional(struct eggs_writer *w, bool has, u32 value)
-{
-	eggs_put_u8(w, has);
-	if (has)
-		eggs_put_int(w, value);
-}
-
-static void put_new_attributes(struct eggs_writer *w, const struct eggs_new_attributes *a)
-{
-	eggs_put_int(w, a->mode);
-	eggs_put_int(w, a->uid);
-	eggs_put_int(w, a->gid);
-	eggs_put_u8(w, a->has_mtime);
-	if (a->has_mtime)
-		eggs_put_signed(w, a->mtime);
-	eggs_put_u8(w, a->has_atime);
-	if (a->has_atime)
-		eggs_put_signed(w, a->atime);
-}
-
-static void put_transient(struct eggs_writer *w, u32 change, const struct eggs_transient *transient)
-{
-	eggs_put_int(w, change);
-	eggs_put_int(w, transient->file);
-	eggs_put_int(w, transient->cookie);
+	EGGS_PUT(w, cdc_request, run, .id = { .client = client, .sequence = sequence });
 }
 
 void eggs_put_make_directory(struct eggs_writer *w, const struct eggs_name *name,
 			     const struct eggs_new_attributes *attributes)
 {
-	eggs_put_int(w, CDC_MAKE_DIRECTORY);
-	put_name(w, name);
-	put_new_attributes(w, attributes);
+	EGGS_PUT(w, cdc_operation, make_directory, .entry = { NAME(name) },
+		 .attributes = new_attributes(attributes));
 }
 
 void eggs_put_remove_directory(struct eggs_writer *w, const struct eggs_name *name)
 {
-	eggs_put_int(w, CDC_REMOVE_DIRECTORY);
-	put_name(w, name);
+	EGGS_PUT(w, cdc_operation, remove_directory, .entry = { NAME(name) });
 }
 
 void eggs_put_move(struct eggs_writer *w, const struct eggs_name *from, const struct eggs_name *to,
 		   enum eggs_replace replace)
 {
-	eggs_put_int(w, CDC_RENAME);
-	put_name(w, from);
-	put_name(w, to);
-	eggs_put_int(w, replace);
+	EGGS_PUT(w, cdc_operation, rename, .source = { NAME(from) }, .target = { NAME(to) },
+		 .replace.kind = replace);
 }
 
 void eggs_put_link(struct eggs_writer *w, u64 file, const struct eggs_name *from,
 		   const struct eggs_name *to)
 {
-	eggs_put_int(w, CDC_LINK);
-	eggs_put_int(w, file);
-	put_name(w, from);
-	put_name(w, to);
+	EGGS_PUT(w, cdc_operation, link, .file = file, .source = { NAME(from) },
+		 .target = { NAME(to) });
 }
 
 void eggs_put_create_file(struct eggs_writer *w, const struct eggs_name *name,
 			  enum eggs_replace replace, const struct eggs_new_attributes *attributes)
 {
-	eggs_put_int(w, CHANGE_CREATE_FILE);
-	put_name(w, name);
-	eggs_put_int(w, replace);
-	put_new_attributes(w, attributes);
-	eggs_put_int(w, 0); /* no content */
+	EGGS_PUT(w, shard_change, create_file, NAME(name), .replace.kind = replace,
+		 .attributes = new_attributes(attributes));
 }
 
 void eggs_put_symlink(struct eggs_writer *w, const struct eggs_name *name, const void *target,
 		      u32 len, const struct eggs_new_attributes *attributes)
 {
-	eggs_put_int(w, CHANGE_SYMLINK);
-	put_name(w, name);
-	eggs_put_bytes(w, target, len);
-	put_new_attributes(w, attributes);
+	EGGS_PUT(w, shard_change, symlink, NAME(name), .target = { target, len },
+		 .attributes = new_attributes(attributes));
 }
 
 void eggs_put_unlink(struct eggs_writer *w, const struct eggs_name *name)
 {
-	eggs_put_int(w, CHANGE_UNLINK);
-	put_name(w, name);
-	eggs_put_u8(w, 0); /* whatever it stands for */
+	EGGS_PUT(w, shard_change, unlink, NAME(name));
 }
 
 void eggs_put_add_name(struct eggs_writer *w, const struct eggs_name *from,
 		       const struct eggs_name *to, u64 file)
 {
-	eggs_put_int(w, CHANGE_ADD_NAME);
-	put_name(w, from);
-	eggs_put_bytes(w, to->name, to->len);
-	eggs_put_int(w, file);
-	eggs_put_u8(w, 0); /* the new name must be free */
+	EGGS_PUT(w, shard_change, add_name, .dir = from->dir, .source = { from->name, from->len },
+		 .name = { to->name, to->len }, .file = file);
 }
 
 void eggs_put_rename(struct eggs_writer *w, const struct eggs_name *from,
 		     const struct eggs_name *to, enum eggs_replace replace)
 {
-	eggs_put_int(w, CHANGE_RENAME);
-	put_name(w, from);
-	eggs_put_bytes(w, to->name, to->len);
-	eggs_put_int(w, replace);
-}
-
-static void put_time(struct eggs_writer *w, enum eggs_time set, s64 time)
-{
-	eggs_put_u8(w, set != EGGS_TIME_KEPT);
-	if (set == EGGS_TIME_KEPT)
-		return;
-	eggs_put_int(w, set == EGGS_TIME_AT);
-	if (set == EGGS_TIME_AT)
-		eggs_put_signed(w, time);
+	EGGS_PUT(w, shard_change, rename, .dir = from->dir, .source = { from->name, from->len },
+		 .target = { to->name, to->len }, .replace.kind = replace);
 }
 
 void eggs_put_set_attributes(struct eggs_writer *w, u64 inode,
 			     const struct eggs_attribute_change *change)
 {
-	eggs_put_int(w, CHANGE_SET_ATTRIBUTES);
-	eggs_put_int(w, inode);
-	put_optional(w, change->has_mode, change->mode);
-	put_optional(w, change->has_uid, change->uid);
-	put_optional(w, change->has_gid, change->gid);
-	put_time(w, change->set_mtime, change->mtime);
-	put_time(w, change->set_atime, change->atime);
+	EGGS_PUT(w, shard_change, set_attributes, .inode = inode,
+		 .change.mode = { change->has_mode, change->mode },
+		 .change.uid = { change->has_uid, change->uid },
+		 .change.gid = { change->has_gid, change->gid },
+		 .change.mtime = new_time(change->set_mtime, change->mtime),
+		 .change.atime = new_time(change->set_atime, change->atime));
 }
 
 void eggs_put_set_xattr(struct eggs_writer *w, u64 inode, const void *name, u32 name_len,
 			const void *value, u32 value_len, enum eggs_xattr_mode mode)
 {
-	eggs_put_int(w, CHANGE_SET_XATTR);
-	eggs_put_int(w, inode);
-	eggs_put_bytes(w, name, name_len);
-	eggs_put_bytes(w, value, value_len);
-	eggs_put_int(w, mode);
+	EGGS_PUT(w, shard_change, set_xattr, .inode = inode, .name = { name, name_len },
+		 .value = { value, value_len }, .mode.kind = mode);
 }
 
 void eggs_put_remove_xattr(struct eggs_writer *w, u64 inode, const void *name, u32 len)
 {
-	eggs_put_int(w, CHANGE_REMOVE_XATTR);
-	eggs_put_int(w, inode);
-	eggs_put_bytes(w, name, len);
+	EGGS_PUT(w, shard_change, remove_xattr, .inode = inode, .name = { name, len });
 }
 
 void eggs_put_reserve(struct eggs_writer *w, u64 dir, u8 count)
 {
-	eggs_put_int(w, CHANGE_RESERVE);
-	eggs_put_int(w, dir);
-	eggs_put_u8(w, count);
+	EGGS_PUT(w, shard_change, reserve, .dir = dir, .count = count);
 }
 
 void eggs_put_reserve_name(struct eggs_writer *w, const struct eggs_transient *transient,
 			   const struct eggs_name *name)
 {
-	put_transient(w, CHANGE_RESERVE_NAME, transient);
-	put_name(w, name);
+	EGGS_PUT(w, shard_change, reserve_name, TRANSIENT(transient), NAME(name));
 }
 
 void eggs_put_add_inline(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
 			 const void *bytes, u32 len)
 {
-	put_transient(w, CHANGE_ADD_INLINE, transient);
-	eggs_put_int(w, offset);
-	eggs_put_bytes(w, bytes, len);
+	EGGS_PUT(w, shard_change, add_inline, TRANSIENT(transient), .offset = offset,
+		 .content = { bytes, len });
 }
 
 void eggs_put_add_hole(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
 		       u64 size)
 {
-	put_transient(w, CHANGE_ADD_HOLE, transient);
-	eggs_put_int(w, offset);
-	eggs_put_int(w, size);
-}
-
-static void put_services(struct eggs_writer *w, const struct eggs_services *services)
-{
-	u32 i;
-
-	eggs_put_int(w, services->count);
-	for (i = 0; i < services->count; i++)
-		eggs_put_int(w, services->services[i]);
+	EGGS_PUT(w, shard_change, add_hole, TRANSIENT(transient), .offset = offset, .size = size);
 }
 
 void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *transient,
 			 const struct eggs_new_extent *extent, const struct eggs_services *exclude)
 {
-	u32 i, blocks = extent->data + extent->parity;
+	struct wire_new_extent new = {
+		.size = extent->size,
+		.class.kind = extent->on_flash ? wire_storage_class_is_flash :
+						 wire_storage_class_is_hdd,
+		.layout.scheme = { .data = extent->data, .parity = extent->parity },
+		.layout.stripes = extent->stripes,
+		.layout.cell_bytes = extent->cell_bytes,
+		.checksums = { extent->sums, extent->data + extent->parity },
+		.exclude = { exclude->services, exclude->count },
+	};
 
-	put_transient(w, CHANGE_ADD_EXTENT, transient);
-	eggs_put_int(w, extent->offset);
-	eggs_put_int(w, extent->size);
-	eggs_put_int(w, extent->on_flash);
-	eggs_put_u8(w, extent->data);
-	eggs_put_u8(w, extent->parity);
-	eggs_put_int(w, extent->stripes);
-	eggs_put_int(w, extent->cell_bytes);
-	eggs_put_int(w, blocks);
-	for (i = 0; i < blocks; i++)
-		eggs_put_int(w, extent->sums[i]);
-	put_services(w, exclude);
-	eggs_put_u8(w, 0); /* certifies no other extent */
+	EGGS_PUT(w, shard_change, add_extent, TRANSIENT(transient), .offset = extent->offset,
+		 .extent = new);
 }
 
 void eggs_put_replace_block(struct eggs_writer *w, const struct eggs_transient *transient,
 			    u64 offset, u8 index, const struct eggs_services *exclude)
 {
-	put_transient(w, CHANGE_REPLACE_BLOCKS, transient);
-	eggs_put_int(w, offset);
-	eggs_put_bytes(w, &index, 1);
-	put_services(w, exclude);
+	EGGS_PUT(w, shard_change, replace_blocks, TRANSIENT(transient), .offset = offset,
+		 .indexes = { &index, 1 }, .exclude = { exclude->services, exclude->count });
 }
 
 void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
 		      const struct eggs_proofs *proofs)
 {
-	u32 i;
+	struct wire_option_bytes16 tags[EGGS_CELLS_MAX];
 
-	put_transient(w, CHANGE_CERTIFY_EXTENT, transient);
-	eggs_put_int(w, offset);
-	eggs_put_int(w, proofs->count);
-	for (i = 0; i < proofs->count; i++) {
-		eggs_put_u8(w, proofs->has[i]);
-		if (proofs->has[i])
-			eggs_put_fixed(w, proofs->tags[i], EGGS_TAG_BYTES);
-	}
+	for (u32 i = 0; i < proofs->count; i++)
+		tags[i] = (struct wire_option_bytes16){ proofs->has[i], proofs->tags[i] };
+	EGGS_PUT(w, shard_change, certify_extent, TRANSIENT(transient), .offset = offset,
+		 .proofs = { tags, proofs->count });
+}
+
+static struct wire_publish_target publish_target(const struct eggs_publication *p)
+{
+	if (p->target == EGGS_TARGET_VERSION)
+		return (struct wire_publish_target){ .kind = wire_publish_target_is_version,
+						     .version = { NAME(&p->name), .of = p->of } };
+	if (p->target == EGGS_TARGET_CONTENT)
+		return (struct wire_publish_target){ .kind = wire_publish_target_is_content,
+						     .content = { NAME(&p->name), .of = p->of } };
+	return (struct wire_publish_target){
+		.kind = wire_publish_target_is_name,
+		.name = { NAME(&p->name), .replace.kind = wire_replace_is_files },
+	};
 }
 
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *p)
 {
-	put_transient(w, CHANGE_PUBLISH, &p->transient);
+	/* All extents are certified already. */
+	struct wire_last_content content = { .kind = wire_last_content_is_proofs, .proofs.count = 0 };
+
 	if (p->content) {
-		eggs_put_int(w, CONTENT_INLINE);
-		eggs_put_bytes(w, p->content, p->content_len);
-	} else {
-		eggs_put_int(w, CONTENT_PROOFS);
-		eggs_put_int(w, 0); /* all extents are certified */
+		content.kind = wire_last_content_is_inlined;
+		content.inlined = (struct eggs_bytes){ p->content, p->content_len };
 	}
-	eggs_put_int(w, p->target);
-	put_name(w, &p->name);
-	eggs_put_int(w, p->target == EGGS_TARGET_NAME ? EGGS_REPLACE_FILES : p->of);
-	put_new_attributes(w, &p->attributes);
-	eggs_put_u8(w, 1);
-	eggs_put_signed(w, p->ctime);
+	EGGS_PUT(w, shard_change, publish, TRANSIENT(&p->transient), .content = content,
+		 .target = publish_target(p), .attributes = new_attributes(&p->attributes),
+		 .ctime = { true, p->ctime });
 }
 
 void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *transient)
 {
-	put_transient(w, CHANGE_KEEP_ALIVE, transient);
+	EGGS_PUT(w, shard_change, keep_alive, TRANSIENT(transient));
 }
 
 void eggs_put_scrap(struct eggs_writer *w, const struct eggs_transient *transient)
 {
-	put_transient(w, CHANGE_SCRAP, transient);
+	EGGS_PUT(w, shard_change, scrap, TRANSIENT(transient));
 }
 
 void eggs_put_directory(struct eggs_writer *w, u64 dir)
 {
-	eggs_put_int(w, QUERY_DIRECTORY);
-	eggs_put_int(w, dir);
+	EGGS_PUT(w, shard_query, directory, .dir = dir);
 }
 
 void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed)
 {
-	eggs_put_int(w, BLOCK_WRITE);
-	eggs_put_int(w, placed->service);
-	eggs_put_int(w, placed->block);
-	eggs_put_int(w, placed->size);
-	eggs_put_int(w, placed->sum);
-	eggs_put_int(w, placed->expiry);
-	eggs_put_fixed(w, placed->certificate, EGGS_TAG_BYTES);
-}
-
-static int finish(const struct eggs_reader *r)
-{
-	return eggs_reader_done(r) ? 0 : -EPROTO;
-}
-
-static bool is_variant(struct eggs_reader *r, u32 variant)
-{
-	if (eggs_get_int(r, 32) != variant)
-		r->bad = true;
-	return !r->bad;
+	EGGS_PUT(w, block_request, write, .facts.service = placed->service,
+		 .facts.block = placed->block, .facts.size = placed->size,
+		 .facts.checksum = placed->sum, .expiry = placed->expiry,
+		 .certificate = placed->certificate);
 }
 
 int eggs_get_done_reply(struct eggs_reader *r)
 {
-	return is_variant(r, REPLY_DONE) ? finish(r) : -EPROTO;
+	struct wire_shard_reply reply;
+
+	return EGGS_GET(r, shard_reply, done, &reply) ? 0 : -EPROTO;
 }
 
 int eggs_get_linked_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode)
 {
-	if (!is_variant(r, REPLY_LINKED))
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, linked, &reply) || eggs_inode_kind(reply.linked.inode) != kind)
 		return -EPROTO;
-	*inode = eggs_get_inode(r);
-	eggs_get_int(r, 64); /* when the name was given */
-	if (eggs_inode_kind(*inode) != kind)
-		return -EPROTO;
-	return finish(r);
+	*inode = reply.linked.inode;
+	return 0;
 }
 
 int eggs_get_reserved_reply(struct eggs_reader *r, struct eggs_transient *transient)
 {
-	if (!is_variant(r, REPLY_RESERVED) || eggs_get_count(r, 1, 2) != 1)
+	struct wire_shard_reply reply;
+	struct wire_u64_and_u64 told;
+
+	if (!EGGS_GET(r, shard_reply, reserved, &reply) || reply.reserved.count != 1)
 		return -EPROTO;
-	transient->file = eggs_get_inode(r);
-	transient->cookie = eggs_get_int(r, 64);
-	if (eggs_inode_kind(transient->file) != EGGS_FILE)
-		return -EPROTO;
-	return finish(r);
+	wire_get_u64_and_u64(&reply.reserved.items, &told);
+	transient->file = told.first;
+	transient->cookie = told.second;
+	return eggs_inode_kind(transient->file) == EGGS_FILE ? 0 : -EPROTO;
 }
 
 int eggs_get_placed_reply(struct eggs_reader *r, u32 *count)
 {
-	if (!is_variant(r, REPLY_PLACED))
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, placed, &reply))
 		return -EPROTO;
-	*count = eggs_get_count(r, EGGS_CELLS_MAX, 6 + EGGS_TAG_BYTES);
-	return r->bad ? -EPROTO : 0;
+	return eggs_enter_list(r, &reply.placed, EGGS_CELLS_MAX, count);
 }
 
 void eggs_get_placed(struct eggs_reader *r, struct eggs_placed *placed)
 {
-	const u8 *certificate;
+	struct wire_placed_block told;
 
-	placed->index = eggs_get_u8(r);
-	placed->service = eggs_get_int(r, 64);
-	placed->block = eggs_get_int(r, 64);
-	placed->size = eggs_get_int(r, 64);
-	placed->sum = eggs_get_int(r, 64);
-	placed->expiry = eggs_get_int(r, 64);
-	certificate = eggs_get_fixed(r, EGGS_TAG_BYTES);
-	if (placed->index >= EGGS_CELLS_MAX)
-		r->bad = true;
-	if (!r->bad)
-		memcpy(placed->certificate, certificate, EGGS_TAG_BYTES);
-}
-
-static void get_extent_policy(struct eggs_reader *r, struct eggs_policies *p)
-{
-	u32 i, count = eggs_get_count(r, EGGS_POLICY_ROWS_MAX, 3);
-
-	if (count == 0)
-		r->bad = true;
-	for (i = 0; i < count && !r->bad; i++) {
-		p->rows[i].bytes_max = eggs_get_int(r, 64);
-		p->rows[i].data = eggs_get_u8(r);
-		p->rows[i].parity = eggs_get_u8(r);
-		if (p->rows[i].bytes_max == 0 || p->rows[i].bytes_max > EGGS_EXTENT_BYTES_MAX ||
-		    p->rows[i].data < 1 || p->rows[i].data > EGGS_DATA_MAX ||
-		    p->rows[i].parity > EGGS_PARITY_MAX)
-			r->bad = true;
+	wire_get_placed_block(r, &told);
+	if (r->bad || told.index >= EGGS_CELLS_MAX) {
+		eggs_reader_fail(r);
+		return;
 	}
-	p->row_count = count;
+	placed->index = told.index;
+	placed->service = told.facts.service;
+	placed->block = told.facts.block;
+	placed->size = told.facts.size;
+	placed->sum = told.facts.checksum;
+	placed->expiry = told.expiry;
+	memcpy(placed->certificate, told.certificate, EGGS_TAG_BYTES);
 }
 
-static void get_policy(struct eggs_reader *r, struct eggs_policies *p)
+static bool take_extent_policy(struct eggs_list rows, struct eggs_policies *p)
 {
-	switch (eggs_get_int(r, 32)) {
-	case POLICY_SNAPSHOT: /* for the collector */
-		if (eggs_get_bool(r))
-			eggs_get_int(r, 64);
-		if (eggs_get_bool(r))
-			eggs_get_int(r, 32);
-		break;
-	case POLICY_EXTENT:
-		get_extent_policy(r, p);
-		break;
-	case POLICY_CLASS:
+	struct wire_extent_row row;
+
+	if (rows.count == 0 || rows.count > EGGS_POLICY_ROWS_MAX)
+		return false;
+	for (u32 i = 0; i < rows.count; i++) {
+		wire_get_extent_row(&rows.items, &row);
+		if (row.extent_bytes_max == 0 || row.extent_bytes_max > EGGS_EXTENT_BYTES_MAX ||
+		    row.scheme.data < 1 || row.scheme.data > EGGS_DATA_BLOCKS_MAX ||
+		    row.scheme.parity > EGGS_PARITY_BLOCKS_MAX)
+			return false;
+		p->rows[i].bytes_max = row.extent_bytes_max;
+		p->rows[i].data = row.scheme.data;
+		p->rows[i].parity = row.scheme.parity;
+	}
+	p->row_count = rows.count;
+	return true;
+}
+
+static bool take_policy(const struct wire_policy *told, struct eggs_policies *p)
+{
+	switch (told->kind) {
+	case wire_policy_is_extent:
+		return take_extent_policy(told->extent.rows, p);
+	case wire_policy_is_class:
 		p->has_flash = true;
-		p->flash_bytes_max = eggs_get_int(r, 64);
-		break;
-	case POLICY_STRIPE:
+		p->flash_bytes_max = told->class.flash_bytes_max;
+		return true;
+	case wire_policy_is_stripe:
 		p->has_stripe = true;
-		p->stripe_bytes = eggs_get_int(r, 32);
-		if (p->stripe_bytes < EGGS_PAGE_BYTES)
-			r->bad = true;
-		break;
-	case POLICY_INLINE:
+		p->stripe_bytes = told->stripe.stripe_bytes;
+		return p->stripe_bytes >= EGGS_PAGE_BYTES;
+	case wire_policy_is_inlined:
 		p->has_inline = true;
-		p->inline_bytes_max = eggs_get_int(r, 32);
-		if (p->inline_bytes_max > EGGS_INLINE_MAX)
-			r->bad = true;
-		break;
-	default:
-		r->bad = true;
+		p->inline_bytes_max = told->inlined.inline_bytes_max;
+		return p->inline_bytes_max <= EGGS_INLINE_BYTES_MAX;
+	default: /* for the collector */
+		return true;
 	}
 }
 
 int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_policies *policies)
 {
-	struct eggs_attributes attributes;
-	u32 count;
+	struct wire_shard_reply reply;
+	struct wire_policy policy;
 
 	memset(policies, 0, sizeof(*policies));
-	if (!is_variant(r, REPLY_DIRECTORY))
+	if (!EGGS_GET(r, shard_reply, directory, &reply) ||
+	    eggs_inode_kind(reply.directory.parent) != EGGS_DIRECTORY)
 		return -EPROTO;
-	eggs_get_attributes(r, &attributes);
-	*parent = eggs_get_inode(r);
-	for (count = eggs_get_count(r, 16, 2); count && !r->bad; count--)
-		get_policy(r, policies);
-	eggs_get_bool(r); /* whether it was removed */
-	eggs_get_int(r, 64); /* number of old versions in it */
-	return finish(r);
+	*parent = reply.directory.parent;
+	for (u32 i = 0; i < reply.directory.policies.count; i++) {
+		wire_get_policy(&reply.directory.policies.items, &policy);
+		if (!take_policy(&policy, policies))
+			return -EPROTO;
+	}
+	return 0;
 }
 
 int eggs_get_moved_reply(struct eggs_reader *r)
 {
-	return is_variant(r, CDC_DONE) ? finish(r) : -EPROTO;
+	struct wire_cdc_reply reply;
+
+	return EGGS_GET(r, cdc_reply, done, &reply) ? 0 : -EPROTO;
 }
 
 int eggs_get_made_reply(struct eggs_reader *r, u64 *dir)
 {
-	if (!is_variant(r, CDC_MADE))
+	struct wire_cdc_reply reply;
+
+	if (!EGGS_GET(r, cdc_reply, made, &reply) || eggs_inode_kind(reply.made) != EGGS_DIRECTORY)
 		return -EPROTO;
-	*dir = eggs_get_inode(r);
-	if (eggs_inode_kind(*dir) != EGGS_DIRECTORY)
-		return -EPROTO;
-	return finish(r);
+	*dir = reply.made;
+	return 0;
 }
 
 int eggs_get_written(struct eggs_reader *r, u8 *proof)
 {
-	const u8 *tag;
+	struct wire_block_reply reply;
 
-	if (eggs_get_int(r, 32)) { /* refused */
+	if (eggs_get_bool(r)) { /* refused */
 		switch (eggs_get_int(r, 32)) {
-		case BLOCK_NO_SPACE:
+		case wire_block_refusal_is_no_space:
 			return -ENOSPC;
-		case BLOCK_OVERLOADED:
+		case wire_block_refusal_is_overloaded:
 			return -EBUSY;
 		default:
 			return -EIO;
 		}
 	}
-	if (!is_variant(r, BLOCK_WRITTEN))
+	if (!EGGS_GET(r, block_reply, written, &reply))
 		return -EPROTO;
-	tag = eggs_get_fixed(r, EGGS_TAG_BYTES);
-	if (finish(r))
-		return -EPROTO;
-	memcpy(proof, tag, EGGS_TAG_BYTES);
+	memcpy(proof, reply.written.proof, EGGS_TAG_BYTES);
 	return 0;
 }

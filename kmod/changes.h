@@ -15,9 +15,17 @@
 #define EGGS_CHANGE_BYTES 2048
 
 /* What to do if a name is taken. */
-enum eggs_replace { EGGS_REPLACE_NEVER, EGGS_REPLACE_FILES, EGGS_REPLACE_EXCHANGE };
+enum eggs_replace {
+	EGGS_REPLACE_NEVER = wire_replace_is_never,
+	EGGS_REPLACE_FILES = wire_replace_is_files,
+	EGGS_REPLACE_EXCHANGE = wire_replace_is_exchange,
+};
 
-enum eggs_xattr_mode { EGGS_XATTR_SET, EGGS_XATTR_CREATE, EGGS_XATTR_REPLACE };
+enum eggs_xattr_mode {
+	EGGS_XATTR_SET = wire_xattr_mode_is_set,
+	EGGS_XATTR_CREATE = wire_xattr_mode_is_create,
+	EGGS_XATTR_REPLACE = wire_xattr_mode_is_replace,
+};
 
 struct eggs_name {
 	u64 dir;

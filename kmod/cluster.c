@@ -62,70 +62,70 @@ struct eggs_map *eggs_map_get(struct eggs_cluster *cluster)
 	return map;
 }
 
-static int read_nodes(struct eggs_cluster *cluster, struct eggs_reader *r, struct eggs_map *map)
+static int read_nodes(struct eggs_cluster *cluster, struct eggs_list nodes, struct eggs_map *map)
 {
-	struct eggs_node node;
+	struct wire_node_info node;
 	u32 i;
 
-	map->node_count = eggs_get_node_count(r);
+	map->node_count = nodes.count;
 	map->nodes = kvcalloc(map->node_count + 1, sizeof(*map->nodes), GFP_KERNEL);
 	if (!map->nodes)
 		return -ENOMEM;
 	for (i = 0; i < map->node_count; i++) {
-		eggs_get_node(r, &node);
-		if (r->bad || (i && node.node <= map->nodes[i - 1].node))
+		wire_get_node_info(&nodes.items, &node);
+		if (node.address.len > EGGS_ADDRESS_MAX || (i && node.node <= map->nodes[i - 1].node))
 			return -EPROTO;
 		map->nodes[i].node = node.node;
-		if (eggs_parse_address(cluster->transport.net, node.address, node.address_len,
+		if (eggs_parse_address(cluster->transport.net, node.address.at, node.address.len,
 				       &map->nodes[i].address))
 			map->nodes[i].address.ss_family = AF_UNSPEC;
 	}
 	return 0;
 }
 
-static int read_services(struct eggs_reader *r, struct eggs_map *map)
+static int read_services(struct eggs_list services, struct eggs_map *map)
 {
-	struct eggs_service service;
+	struct wire_block_service_info service;
 	u32 i;
 
-	map->service_count = eggs_get_service_count(r);
+	map->service_count = services.count;
 	map->services = kvcalloc(map->service_count + 1, sizeof(*map->services), GFP_KERNEL);
 	if (!map->services)
 		return -ENOMEM;
 	for (i = 0; i < map->service_count; i++) {
-		eggs_get_service(r, &service);
-		if (r->bad || (i && service.service <= map->services[i - 1].service))
+		wire_get_block_service_info(&services.items, &service);
+		if (i && service.service <= map->services[i - 1].service)
 			return -EPROTO;
 		map->services[i].service = service.service;
 		map->services[i].node = service.node;
-		map->services[i].takes_reads = service.takes_reads;
+		map->services[i].takes_reads = service.state.kind == wire_service_state_is_active ||
+					       service.state.kind == wire_service_state_is_no_write;
 		map->capacity_bytes += service.capacity_bytes;
 		map->available_bytes += service.available_bytes;
 	}
 	return 0;
 }
 
-static int read_groups(struct eggs_reader *r, struct eggs_map *map)
+static int read_groups(struct eggs_list groups, struct eggs_map *map)
 {
 	u32 i;
 
-	map->group_count = eggs_get_group_count(r);
-	if (r->bad || map->group_count <= EGGS_GROUP_COORDINATOR)
+	map->group_count = groups.count;
+	if (map->group_count <= EGGS_GROUP_COORDINATOR)
 		return -EPROTO;
 	map->groups = kvcalloc(map->group_count, sizeof(*map->groups), GFP_KERNEL);
 	if (!map->groups)
 		return -ENOMEM;
 	for (i = 0; i < map->group_count; i++)
-		eggs_get_group(r, &map->groups[i]);
-	eggs_skip_map_rest(r);
-	return eggs_reader_done(r) ? 0 : -EPROTO;
+		eggs_get_group(&groups.items, &map->groups[i]);
+	return groups.items.bad ? -EPROTO : 0;
 }
 
 static struct eggs_map *read_map(struct eggs_cluster *cluster, struct eggs_reader *r)
 {
 	struct eggs_map *map = kzalloc(sizeof(*map), GFP_KERNEL);
 	struct eggs_outcome outcome;
-	u64 epoch;
+	struct wire_cluster_map told;
 	int err;
 
 	if (!map)
@@ -134,13 +134,13 @@ static struct eggs_map *read_map(struct eggs_cluster *cluster, struct eggs_reade
 	map->taken = jiffies;
 	err = eggs_get_result(r, &outcome);
 	if (!err)
-		err = eggs_get_map_reply(r, &epoch);
+		err = eggs_get_map_reply(r, &told);
 	if (!err)
-		err = read_nodes(cluster, r, map);
+		err = read_nodes(cluster, told.nodes, map);
 	if (!err)
-		err = read_services(r, map);
+		err = read_services(told.services, map);
 	if (!err)
-		err = read_groups(r, map);
+		err = read_groups(told.groups, map);
 	if (err) {
 		eggs_map_put(map);
 		return ERR_PTR(err);

@@ -24,7 +24,7 @@ static u64 page_end(u64 bytes)
 
 int eggsfs_content_begin(struct eggsfs_content *content, struct eggsfs *fs, u64 dir)
 {
-	struct eggs_attributes attributes = { .links = 1, .mode = 0600 };
+	struct wire_attributes attributes = { .links = 1, .mode = 0600 };
 	struct eggs_change *change = eggs_change_new(0);
 	int err;
 

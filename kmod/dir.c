@@ -55,10 +55,7 @@ static int fetch_page(struct inode *dir, struct listing *listing)
 		listing->call = NULL;
 		return err;
 	}
-	err = eggs_get_listing_reply(&listing->r, &listing->left);
-	if (!err)
-		err = eggs_check_entries(&listing->r, listing->left, &listing->cursor,
-					 &listing->more);
+	err = eggs_get_listing_reply(&listing->r, &listing->cursor, &listing->left, &listing->more);
 	if (err)
 		drop_page(listing);
 	return err;
@@ -87,7 +84,7 @@ static unsigned int type_of(const struct eggs_dentry *dentry)
 static void enter(struct dentry *dir, const struct listing *listing, const struct eggs_entry *entry)
 {
 	struct qstr name = QSTR_INIT(entry->name, entry->name_len);
-	const struct eggs_attributes *attributes = &entry->dentry.attributes;
+	const struct wire_attributes *attributes = &entry->dentry.attributes;
 	DECLARE_WAIT_QUEUE_HEAD_ONSTACK(queue);
 	struct dentry *dentry, *other = NULL;
 	struct inode *inode;

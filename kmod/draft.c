@@ -316,10 +316,10 @@ static int publish(struct eggsfs_draft *draft, struct dentry *dentry)
 	err = eggsfs_content_finish(&draft->content, &whole);
 	while (!err) {
 		err = send_publication(draft, whole, &refusal, &number);
-		if (refusal == EGGS_CHANGED && draft->overwrites &&
+		if (refusal == wire_refusal_is_changed && draft->overwrites &&
 		    draft->target != EGGS_TARGET_NAME)
 			draft->target = EGGS_TARGET_NAME;
-		else if ((refusal == EGGS_CROSS_DIRECTORY || refusal == EGGS_UNSUPPORTED) &&
+		else if ((refusal == wire_refusal_is_cross_directory || refusal == wire_refusal_is_unsupported) &&
 			 draft->target == EGGS_TARGET_CONTENT)
 			draft->target = EGGS_TARGET_VERSION;
 		else
@@ -332,7 +332,7 @@ static int publish(struct eggsfs_draft *draft, struct dentry *dentry)
 		now_published(draft, dentry, number);
 		return 0;
 	}
-	if (refusal == EGGS_NOT_FOUND && draft->target != EGGS_TARGET_NAME) {
+	if (refusal == wire_refusal_is_not_found && draft->target != EGGS_TARGET_NAME) {
 		draft->is_removed = true; /* by another client */
 		return 0;
 	}

@@ -22,7 +22,7 @@ struct eggsfs_draft {
 	struct mutex lock; /* guards all below */
 	struct eggsfs_content content;
 	struct inode *dir;
-	u8 name[EGGS_NAME_MAX];
+	u8 name[EGGS_NAME_BYTES_MAX];
 	u8 name_len;
 	enum eggs_target target;
 	bool is_unknown; /* no other client has seen the file */

@@ -70,12 +70,12 @@ static inline bool eggsfs_is_fresh(unsigned long since)
 /* inode.c */
 extern const struct inode_operations eggsfs_dir_inode_operations;
 extern const struct dentry_operations eggsfs_dentry_operations;
-struct inode *eggsfs_iget(struct super_block *sb, u64 number, const struct eggs_attributes *known,
+struct inode *eggsfs_iget(struct super_block *sb, u64 number, const struct wire_attributes *known,
 			  s64 since);
 int eggsfs_refresh(struct inode *inode);
 struct dentry *eggsfs_lookup(struct inode *dir, struct dentry *dentry, unsigned int flags);
 /* Takes attributes over. @since is how many changes there had been when they were asked for. */
-void eggsfs_apply(struct inode *inode, const struct eggs_attributes *attributes, s64 since);
+void eggsfs_apply(struct inode *inode, const struct wire_attributes *attributes, s64 since);
 void eggsfs_set_links(struct inode *inode, u32 links);
 /* How many changes this mount has begun and ended so far. */
 static inline s64 eggsfs_changes(const struct super_block *sb)

@@ -10,7 +10,7 @@
  */
 void eggs_erasure_factors(u8 wanted, const u8 *from, unsigned int count, u8 *factors);
 
-/* Adds @factor times @from to @to. */
+/* Adds @factor times @from to @to. The task is not preempted meanwhile, so pass one page at most. */
 void eggs_erasure_add(u8 *to, const u8 *from, size_t len, u8 factor);
 
 #endif

@@ -119,8 +119,7 @@ static int remember(struct inode *inode, struct eggs_reader *r)
 		known->extent_count++;
 		spin_unlock(&known->lock);
 	}
-	eggs_get_bool(r); /* whether there are more */
-	return eggs_reader_done(r) ? 0 : -EPROTO;
+	return 0;
 }
 
 /* The extent that holds byte @pos, which is in the file. */

@@ -12,7 +12,7 @@
 static const struct inode_operations file_inode_operations;
 static const struct inode_operations symlink_inode_operations;
 
-static umode_t full_mode(const struct eggs_attributes *a)
+static umode_t full_mode(const struct wire_attributes *a)
 {
 	umode_t mode = a->mode & 07777;
 
@@ -27,9 +27,9 @@ static umode_t full_mode(const struct eggs_attributes *a)
 }
 
 /* 512-byte units that are no holes. What is kept in the metadata counts, too; parity does not. */
-static blkcnt_t data_units(const struct eggs_attributes *a)
+static blkcnt_t data_units(const struct wire_attributes *a)
 {
-	u64 least = min_t(u64, a->size, EGGS_INLINE_MAX);
+	u64 least = min_t(u64, a->size, EGGS_INLINE_BYTES_MAX);
 
 	return DIV_ROUND_UP(clamp_t(u64, a->physical_bytes, least, a->size), 512);
 }
@@ -46,7 +46,7 @@ void eggsfs_set_links(struct inode *inode, u32 links)
  * Another process may have changed the inode while the question was on its way. Then the next one
  * asks again, and the size stays that of the content which was published here.
  */
-void eggsfs_apply(struct inode *inode, const struct eggs_attributes *a, s64 since)
+void eggsfs_apply(struct inode *inode, const struct wire_attributes *a, s64 since)
 {
 	struct eggsfs_inode *known = eggsfs_inode_of(inode);
 	bool is_special = special_file(inode->i_mode);
@@ -73,7 +73,7 @@ void eggsfs_apply(struct inode *inode, const struct eggs_attributes *a, s64 sinc
 	WRITE_ONCE(known->asked, is_old ? eggsfs_long_ago() : jiffies);
 }
 
-static int ask_attributes(struct super_block *sb, u64 number, struct eggs_attributes *attributes)
+static int ask_attributes(struct super_block *sb, u64 number, struct wire_attributes *attributes)
 {
 	struct eggs_question question;
 	struct eggs_call *call;
@@ -94,7 +94,7 @@ static int ask_attributes(struct super_block *sb, u64 number, struct eggs_attrib
 int eggsfs_refresh(struct inode *inode)
 {
 	s64 since = eggsfs_changes(inode->i_sb);
-	struct eggs_attributes attributes;
+	struct wire_attributes attributes;
 	int err = ask_attributes(inode->i_sb, inode->i_ino, &attributes);
 
 	if (err)
@@ -103,7 +103,7 @@ int eggsfs_refresh(struct inode *inode)
 	return 0;
 }
 
-static void set_up(struct inode *inode, const struct eggs_attributes *a)
+static void set_up(struct inode *inode, const struct wire_attributes *a)
 {
 	inode->i_mode = full_mode(a);
 	inode->i_flags |= S_NOATIME | S_NOCMTIME; /* times are those of the servers */
@@ -127,10 +127,10 @@ static void set_up(struct inode *inode, const struct eggs_attributes *a)
 }
 
 /* The inode of that number; its attributes are asked for unless they are known. */
-struct inode *eggsfs_iget(struct super_block *sb, u64 number, const struct eggs_attributes *known,
+struct inode *eggsfs_iget(struct super_block *sb, u64 number, const struct wire_attributes *known,
 			  s64 since)
 {
-	struct eggs_attributes asked;
+	struct wire_attributes asked;
 	struct inode *inode;
 	int err;
 
@@ -160,7 +160,7 @@ static int ask_name(struct inode *dir, const struct qstr *name, struct eggs_dent
 	struct eggs_reader r;
 	int err;
 
-	if (name->len > EGGS_NAME_MAX)
+	if (name->len > EGGS_NAME_BYTES_MAX)
 		return -ENAMETOOLONG;
 	eggs_question_begin(&question, dir->i_ino);
 	eggs_put_lookup(&question.w, dir->i_ino, name->name, name->len);

@@ -1,185 +1,113 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/*
- * Questions and answers of the protocol. Also built in user space, by tests/, which holds them
- * against the bytes that the servers pin.
- *
- * A variant of an enum travels as its position, so the numbers below never change.
- */
+/* Questions and their answers: see messages.h. Also built in user space, by tests/. */
 #include "messages.h"
-
-enum { SHARD_QUERY = 0 };
-enum {
-	QUERY_LOOKUP,
-	QUERY_STAT,
-	QUERY_LIST,
-	QUERY_READLINK,
-	QUERY_EXTENTS,
-	QUERY_GETXATTR = 14,
-	QUERY_LISTXATTRS = 15
-};
-enum {
-	REPLY_DENTRY = 1,
-	REPLY_ATTRIBUTES,
-	REPLY_LISTING,
-	REPLY_TARGET,
-	REPLY_EXTENTS,
-	REPLY_XATTR = 20,
-	REPLY_XATTRS = 21
-};
-enum { REGISTRY_MAP = 0, REGISTRY_REPLY_MAP = 2 };
-enum { BLOCK_READ = 1, BLOCK_PAGES = 1 };
-enum { FAILED_REFUSED, FAILED_NOT_LEADER, FAILED_MALFORMED = 6, FAILED_FORBIDDEN = 7 };
-enum { STATE_ACTIVE = 0, STATE_NO_WRITE = 2, STATE_LAST = 4 };
-enum { BLOCK_STORED = 1, BLOCK_MISSING = 2 };
-
-static int finish(const struct eggs_reader *r)
-{
-	return eggs_reader_done(r) ? 0 : -EPROTO;
-}
-
-/* Reads the position of a variant and says whether it is this one. */
-static bool is_variant(struct eggs_reader *r, u32 variant)
-{
-	if (eggs_get_int(r, 32) != variant)
-		r->bad = true;
-	return !r->bad;
-}
 
 void eggs_put_hello(struct eggs_writer *w, const u8 *nonce, const char *program)
 {
-	eggs_put_u8(w, 1); /* oldest version */
-	eggs_put_u8(w, 1); /* newest version */
-	eggs_put_int(w, 0); /* a client */
-	eggs_put_fixed(w, nonce, 16);
-	eggs_put_bytes(w, program, strlen(program));
+	wire_put_hello(w, &(struct wire_hello){ .version_min = 1,
+						.version_max = 1,
+						.role.kind = wire_peer_role_is_client,
+						.nonce = nonce,
+						.program = { program, strlen(program) } });
 }
 
-int eggs_get_challenge(struct eggs_reader *r, struct eggs_challenge *challenge)
+int eggs_get_challenge(struct eggs_reader *r, struct wire_challenge *challenge)
 {
-	challenge->version = eggs_get_u8(r);
-	challenge->nonce = eggs_get_fixed(r, 16);
-	challenge->proof = eggs_get_fixed(r, 32);
-	return finish(r);
+	wire_get_challenge(r, challenge);
+	return eggs_reader_done(r) ? 0 : -EPROTO;
 }
 
 void eggs_put_map(struct eggs_writer *w)
 {
-	eggs_put_int(w, REGISTRY_MAP);
-	eggs_put_u8(w, 0); /* no epoch is known */
+	EGGS_PUT(w, registry_request, map, .known.is_some = false);
 }
 
 void eggs_put_shard_call(struct eggs_writer *w, u8 shard)
 {
-	eggs_put_u8(w, shard);
-	eggs_put_int(w, SHARD_QUERY);
-}
+	struct wire_shard_call call = { .shard = shard, .request.kind = wire_shard_request_is_query };
 
-static void put_query(struct eggs_writer *w, u32 query, u64 inode)
-{
-	eggs_put_int(w, query);
-	eggs_put_int(w, inode);
+	wire_put_shard_call(w, &call);
 }
 
 void eggs_put_lookup(struct eggs_writer *w, u64 dir, const void *name, u32 len)
 {
-	put_query(w, QUERY_LOOKUP, dir);
-	eggs_put_bytes(w, name, len);
+	EGGS_PUT(w, shard_query, lookup, .dir = dir, .name = { name, len });
 }
 
 void eggs_put_stat(struct eggs_writer *w, u64 inode)
 {
-	put_query(w, QUERY_STAT, inode);
+	EGGS_PUT(w, shard_query, stat, .inode = inode);
 }
 
 void eggs_put_list(struct eggs_writer *w, u64 dir, const struct eggs_cursor *after, u32 limit)
 {
-	put_query(w, QUERY_LIST, dir);
-	eggs_put_u8(w, after->begun);
-	if (after->begun) {
-		eggs_put_int(w, after->hash);
-		eggs_put_u8(w, after->name_len > 0);
-		if (after->name_len > 0)
-			eggs_put_bytes(w, after->name, after->name_len);
-	}
-	eggs_put_int(w, limit);
+	struct wire_directory_cursor cursor = {
+		.hash = after->hash,
+		.name = { after->name_len > 0, { after->name, after->name_len } },
+	};
+
+	EGGS_PUT(w, shard_query, list, .dir = dir, .after = { after->begun, cursor },
+		 .limit = limit);
 }
 
 void eggs_put_readlink(struct eggs_writer *w, u64 inode)
 {
-	put_query(w, QUERY_READLINK, inode);
+	EGGS_PUT(w, shard_query, read_link, .inode = inode);
 }
 
 void eggs_put_extents(struct eggs_writer *w, u64 inode, u64 offset, u32 limit, u64 cookie)
 {
-	put_query(w, QUERY_EXTENTS, inode);
-	eggs_put_int(w, offset);
-	eggs_put_int(w, limit);
-	eggs_put_u8(w, cookie != 0);
-	if (cookie)
-		eggs_put_int(w, cookie);
+	EGGS_PUT(w, shard_query, extents, .file = inode, .offset = offset, .limit = limit,
+		 .cookie = { cookie != 0, cookie });
 }
 
 void eggs_put_getxattr(struct eggs_writer *w, u64 inode, const void *name, u32 len)
 {
-	put_query(w, QUERY_GETXATTR, inode);
-	eggs_put_bytes(w, name, len);
+	EGGS_PUT(w, shard_query, get_xattr, .inode = inode, .name = { name, len });
 }
 
 void eggs_put_listxattrs(struct eggs_writer *w, u64 inode)
 {
-	put_query(w, QUERY_LISTXATTRS, inode);
+	EGGS_PUT(w, shard_query, list_xattrs, .inode = inode);
 }
 
 void eggs_put_read(struct eggs_writer *w, u64 service, u64 block, u32 page, u32 pages)
 {
-	eggs_put_int(w, BLOCK_READ);
-	eggs_put_int(w, service);
-	eggs_put_int(w, block);
-	eggs_put_int(w, page);
-	eggs_put_int(w, pages);
+	EGGS_PUT(w, block_request, read, .service = service, .block = block, .page = page,
+		 .pages = pages);
 }
 
-/* What a system call returns for each refusal, in the order of their numbers. */
-static const u8 refusals[] = {
-	ENOENT,	    EEXIST, ENOTDIR, EISDIR, ENOTEMPTY, EPROTO, EPERM,	EROFS, ESTALE,
-	EIO,	    EIO,    EIO,     ENOSPC, EBUSY,	EPROTO, EINVAL, EPERM, EINVAL,
-	EOPNOTSUPP, EINVAL, ESTALE,  ENOENT, ENODATA,	ENOSPC, ENOSPC, EXDEV, EMLINK,
-	EDQUOT,
-};
-
+/* Of most errors the module needs only the kind. So it also understands those of newer servers. */
 int eggs_get_result(struct eggs_reader *r, struct eggs_outcome *outcome)
 {
-	u32 which;
+	bool is_error = eggs_get_bool(r);
+	struct wire_call_error_not_leader hint;
+	u32 kind = is_error ? eggs_get_int(r, 32) : 0;
 
-	outcome->elsewhere = false;
-	outcome->leader = 0;
-	outcome->refusal = EGGS_NOT_REFUSED;
-	which = eggs_get_int(r, 32);
-	if (r->bad || which > 1)
-		return -EPROTO;
-	if (which == 0)
-		return 0;
-	which = eggs_get_int(r, 32);
+	*outcome = (struct eggs_outcome){ .refusal = EGGS_NOT_REFUSED };
 	if (r->bad)
 		return -EPROTO;
-	switch (which) {
-	case FAILED_REFUSED:
-		which = eggs_get_int(r, 32);
+	if (!is_error)
+		return 0;
+	switch (kind) {
+	case wire_call_error_is_refused:
+		kind = eggs_get_int(r, 32);
 		if (r->bad)
 			return -EPROTO;
-		outcome->elsewhere = which == EGGS_LOCKED; /* by a rename, which ends soon */
-		outcome->refusal = which;
-		return which < sizeof(refusals) ? -refusals[which] : -EIO;
-	case FAILED_NOT_LEADER:
-		if (eggs_get_bool(r))
-			outcome->leader = eggs_get_int(r, 64);
-		if (finish(r))
+		outcome->elsewhere = kind == wire_refusal_is_locked; /* by a rename, which ends soon */
+		outcome->refusal = kind;
+		return -wire_refusal_errno(kind);
+	case wire_call_error_is_not_leader:
+		wire_get_call_error_not_leader(r, &hint);
+		if (!eggs_reader_done(r))
 			return -EPROTO;
+		if (hint.leader.is_some)
+			outcome->leader = hint.leader.value;
 		outcome->elsewhere = true;
 		return -EAGAIN;
-	case FAILED_MALFORMED:
+	case wire_call_error_is_malformed:
 		return -EPROTO;
-	case FAILED_FORBIDDEN:
+	case wire_call_error_is_forbidden:
 		return -EPERM;
 	default: /* not here, overloaded, too late, not available */
 		outcome->elsewhere = true;
@@ -187,129 +115,131 @@ int eggs_get_result(struct eggs_reader *r, struct eggs_outcome *outcome)
 	}
 }
 
+int eggs_enter_list(struct eggs_reader *r, const struct eggs_list *list, u32 most, u32 *count)
+{
+	if (list->count > most)
+		return -EPROTO;
+	*r = list->items;
+	*count = list->count;
+	return 0;
+}
+
 /* Block services answer with refusals of their own. To a reader all of them mean: not from here. */
 int eggs_get_pages(struct eggs_reader *r, u32 pages)
 {
-	u32 failed = eggs_get_int(r, 32);
+	struct wire_block_reply reply;
 
-	if (r->bad || failed || !is_variant(r, BLOCK_PAGES))
+	if (eggs_get_bool(r) || !EGGS_GET(r, block_reply, pages, &reply))
 		return -EIO;
-	return eggs_get_count(r, pages, 1) == pages && !r->bad ? 0 : -EPROTO;
+	*r = reply.pages.checksums.items;
+	return reply.pages.checksums.count == pages ? 0 : -EPROTO;
 }
 
-u64 eggs_get_inode(struct eggs_reader *r)
+static bool is_inode(u64 inode)
 {
-	u64 inode = eggs_get_int(r, 64);
-	unsigned int kind = inode >> 51;
-
-	if (kind < EGGS_DIRECTORY || kind > EGGS_SYMLINK)
-		r->bad = true;
-	return inode;
+	return eggs_inode_kind(inode) >= EGGS_DIRECTORY && eggs_inode_kind(inode) <= EGGS_SYMLINK;
 }
 
-void eggs_get_attributes(struct eggs_reader *r, struct eggs_attributes *a)
+static bool are_attributes(const struct wire_attributes *attributes)
 {
-	a->inode = eggs_get_inode(r);
-	a->size = eggs_get_int(r, 64);
-	a->physical_bytes = eggs_get_int(r, 64);
-	a->links = eggs_get_int(r, 32);
-	a->mode = eggs_get_int(r, 32);
-	a->uid = eggs_get_int(r, 32);
-	a->gid = eggs_get_int(r, 32);
-	a->mtime = eggs_get_signed(r);
-	a->ctime = eggs_get_signed(r);
-	a->atime = eggs_get_signed(r);
-	a->created = eggs_get_signed(r);
-	if (a->size > EGGS_FILE_BYTES_MAX)
-		r->bad = true;
+	return is_inode(attributes->inode) && attributes->size <= EGGS_FILE_BYTES_MAX;
 }
 
-static void get_dentry(struct eggs_reader *r, struct eggs_dentry *dentry)
+/* Whether it has 1 to @most bytes, and no NUL. */
+static bool is_text(struct eggs_bytes text, u32 most)
 {
-	dentry->inode = eggs_get_inode(r);
-	eggs_get_int(r, 64); /* when the name was given */
-	dentry->has_attributes = eggs_get_bool(r);
-	if (dentry->has_attributes) {
-		eggs_get_attributes(r, &dentry->attributes);
-		if (dentry->attributes.inode != dentry->inode)
-			r->bad = true;
-	}
+	return text.len > 0 && text.len <= most && !memchr(text.at, 0, text.len);
+}
+
+static bool take_dentry(const struct wire_dentry *told, struct eggs_dentry *dentry)
+{
+	dentry->inode = told->inode;
+	dentry->has_attributes = told->attributes.is_some;
+	if (!dentry->has_attributes)
+		return is_inode(dentry->inode);
+	dentry->attributes = told->attributes.value;
+	return are_attributes(&dentry->attributes) && dentry->attributes.inode == dentry->inode;
 }
 
 int eggs_get_dentry_reply(struct eggs_reader *r, struct eggs_dentry *dentry)
 {
-	if (!is_variant(r, REPLY_DENTRY))
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, dentry, &reply) || !take_dentry(&reply.dentry, dentry))
 		return -EPROTO;
-	get_dentry(r, dentry);
-	return finish(r);
+	return 0;
 }
 
-int eggs_get_attributes_reply(struct eggs_reader *r, struct eggs_attributes *attributes)
+int eggs_get_attributes_reply(struct eggs_reader *r, struct wire_attributes *attributes)
 {
-	if (!is_variant(r, REPLY_ATTRIBUTES))
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, attributes, &reply) || !are_attributes(&reply.attributes))
 		return -EPROTO;
-	eggs_get_attributes(r, attributes);
-	return finish(r);
+	*attributes = reply.attributes;
+	return 0;
 }
 
 int eggs_get_target_reply(struct eggs_reader *r, const u8 **target, u32 *len)
 {
-	if (!is_variant(r, REPLY_TARGET))
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, target, &reply) ||
+	    !is_text(reply.target, EGGS_SYMLINK_BYTES_MAX))
 		return -EPROTO;
-	*target = eggs_get_bytes(r, EGGS_SYMLINK_MAX, len);
-	if (r->bad || *len == 0 || memchr(*target, 0, *len))
-		return -EPROTO;
-	return finish(r);
+	*target = reply.target.at;
+	*len = reply.target.len;
+	return 0;
 }
 
 int eggs_get_xattr_reply(struct eggs_reader *r, const u8 **value, u32 *len)
 {
-	if (!is_variant(r, REPLY_XATTR))
-		return -EPROTO;
-	*value = eggs_get_bytes(r, EGGS_XATTR_VALUE_MAX, len);
-	return finish(r);
-}
+	struct wire_shard_reply reply;
 
-static int get_items(struct eggs_reader *r, u32 variant, u32 most, size_t item_bytes, u32 *count)
-{
-	if (!is_variant(r, variant))
+	if (!EGGS_GET(r, shard_reply, xattr, &reply) ||
+	    reply.xattr.len > EGGS_XATTR_VALUE_BYTES_MAX)
 		return -EPROTO;
-	*count = eggs_get_count(r, most, item_bytes);
-	return r->bad ? -EPROTO : 0;
-}
-
-int eggs_get_listing_reply(struct eggs_reader *r, u32 *entries)
-{
-	return get_items(r, REPLY_LISTING, EGGS_LIST_MAX, 5, entries);
+	*value = reply.xattr.at;
+	*len = reply.xattr.len;
+	return 0;
 }
 
 int eggs_get_extents_reply(struct eggs_reader *r, u32 *extents)
 {
-	return get_items(r, REPLY_EXTENTS, EGGS_EXTENTS_MAX, 3, extents);
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, extents, &reply))
+		return -EPROTO;
+	return eggs_enter_list(r, &reply.extents.extents, EGGS_LIST_ENTRIES_MAX, extents);
 }
 
 int eggs_get_xattrs_reply(struct eggs_reader *r, u32 *xattrs)
 {
-	return get_items(r, REPLY_XATTRS, EGGS_XATTRS_MAX, 3, xattrs);
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, xattrs, &reply))
+		return -EPROTO;
+	return eggs_enter_list(r, &reply.xattrs, EGGS_XATTRS_MAX, xattrs);
 }
 
 /* A name goes to programs as it is: one with a slash, or "..", could lead them elsewhere. */
-static bool is_name(const u8 *name, u32 len)
+static bool is_name(struct eggs_bytes name)
 {
-	if (len == 0 || memchr(name, 0, len) || memchr(name, '/', len))
+	if (!is_text(name, EGGS_NAME_BYTES_MAX) || memchr(name.at, '/', name.len))
 		return false;
-	return !(name[0] == '.' && (len == 1 || (len == 2 && name[1] == '.')));
+	return name.len > 2 || memcmp(name.at, "..", name.len);
 }
 
 void eggs_get_entry(struct eggs_reader *r, struct eggs_entry *entry)
 {
-	entry->hash = eggs_get_int(r, 64);
-	entry->name = eggs_get_bytes(r, EGGS_NAME_MAX, &entry->name_len);
-	if (r->bad || entry->hash >> 63 || !is_name(entry->name, entry->name_len)) {
-		r->bad = true;
-		return;
-	}
-	get_dentry(r, &entry->dentry);
+	struct wire_list_entry told;
+
+	wire_get_list_entry(r, &told);
+	if (told.hash >> 63 || !is_name(told.name) || !take_dentry(&told.dentry, &entry->dentry))
+		eggs_reader_fail(r);
+	entry->hash = told.hash;
+	entry->name = told.name.at;
+	entry->name_len = told.name.len;
 }
 
 /* Names with the same hash are in the order of their bytes. */
@@ -323,179 +253,135 @@ static bool is_behind(const struct eggs_entry *entry, u64 hash, const u8 *name, 
 	return order > 0 || (order == 0 && entry->name_len > name_len);
 }
 
-int eggs_check_entries(const struct eggs_reader *r, u32 entries, const struct eggs_cursor *after,
-		       bool *more)
+static bool are_in_order(struct eggs_list entries, const struct eggs_cursor *after)
 {
 	u64 hash = after->begun ? after->hash : 0;
-	u32 i, name_len = after->begun ? after->name_len : 0;
-	struct eggs_reader rest = *r;
+	u32 name_len = after->begun ? after->name_len : 0;
 	const u8 *name = after->name;
 	struct eggs_entry entry;
 
-	for (i = 0; i < entries; i++) {
-		eggs_get_entry(&rest, &entry);
-		if (rest.bad || !is_behind(&entry, hash, name, name_len))
-			return -EPROTO;
+	for (; entries.count; entries.count--) {
+		eggs_get_entry(&entries.items, &entry);
+		if (entries.items.bad || !is_behind(&entry, hash, name, name_len))
+			return false;
 		hash = entry.hash;
 		name = entry.name;
 		name_len = entry.name_len;
 	}
-	*more = eggs_get_bool(&rest);
-	return eggs_reader_done(&rest) && (entries || !*more) ? 0 : -EPROTO;
+	return true;
+}
+
+int eggs_get_listing_reply(struct eggs_reader *r, const struct eggs_cursor *after, u32 *entries,
+			   bool *more)
+{
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, listing, &reply) ||
+	    !are_in_order(reply.listing.entries, after) ||
+	    (reply.listing.more && !reply.listing.entries.count))
+		return -EPROTO;
+	*more = reply.listing.more;
+	return eggs_enter_list(r, &reply.listing.entries, EGGS_LIST_ENTRIES_MAX, entries);
 }
 
 void eggs_get_xattr(struct eggs_reader *r, const u8 **name, u32 *name_len, const u8 **value,
 		    u32 *value_len)
 {
-	*name = eggs_get_bytes(r, EGGS_NAME_MAX, name_len);
-	if (r->bad || *name_len == 0 || memchr(*name, 0, *name_len)) {
-		r->bad = true;
-		return;
-	}
-	*value = eggs_get_bytes(r, EGGS_XATTR_VALUE_MAX, value_len);
+	struct wire_xattr told;
+
+	wire_get_xattr(r, &told);
+	if (!is_text(told.name, EGGS_NAME_BYTES_MAX) || told.value.len > EGGS_XATTR_VALUE_BYTES_MAX)
+		eggs_reader_fail(r);
+	*name = told.name.at;
+	*name_len = told.name.len;
+	*value = told.value.at;
+	*value_len = told.value.len;
 }
 
 static bool fits(const struct eggs_extent *e, u32 blocks)
 {
 	u64 block_bytes = (u64)e->stripes * e->cell_bytes;
 
-	return e->data >= 1 && e->data <= EGGS_DATA_MAX && e->parity <= EGGS_PARITY_MAX &&
-	       blocks == (u32)e->data + e->parity && e->stripes >= 1 &&
-	       e->stripes <= EGGS_STRIPES_MAX && e->cell_bytes > 0 &&
+	return e->data >= 1 && e->data <= EGGS_DATA_BLOCKS_MAX &&
+	       e->parity <= EGGS_PARITY_BLOCKS_MAX && blocks == (u32)e->data + e->parity &&
+	       e->stripes >= 1 && e->stripes <= EGGS_STRIPES_MAX && e->cell_bytes > 0 &&
 	       e->cell_bytes % EGGS_PAGE_BYTES == 0 && block_bytes <= EGGS_BLOCK_BYTES_MAX &&
 	       e->size <= block_bytes * e->data && e->size <= EGGS_EXTENT_BYTES_MAX;
 }
 
-static void get_blocks(struct eggs_reader *r, struct eggs_extent *extent)
+static bool take_blocks(struct wire_extent_body_blocks *told, struct eggs_extent *extent)
 {
-	u32 count, i;
+	struct wire_extent_block block;
 
-	eggs_get_int(r, 32); /* class of the disks */
-	extent->data = eggs_get_u8(r);
-	extent->parity = eggs_get_u8(r);
-	extent->stripes = eggs_get_int(r, 32);
-	extent->cell_bytes = eggs_get_int(r, 32);
-	count = eggs_get_count(r, EGGS_CELLS_MAX, 4);
-	if (r->bad || !fits(extent, count)) {
-		r->bad = true;
-		return;
+	extent->data = told->layout.scheme.data;
+	extent->parity = told->layout.scheme.parity;
+	extent->stripes = told->layout.stripes;
+	extent->cell_bytes = told->layout.cell_bytes;
+	if (!fits(extent, told->blocks.count))
+		return false;
+	for (u32 i = 0; i < told->blocks.count; i++) {
+		wire_get_extent_block(&told->blocks.items, &block);
+		extent->blocks[i].block = block.block;
+		extent->blocks[i].service = block.service;
+		extent->blocks[i].stored = block.state.kind == wire_block_state_is_stored;
 	}
-	for (i = 0; i < count; i++) {
-		struct eggs_block *block = &extent->blocks[i];
-		u32 state;
+	return true;
+}
 
-		block->block = eggs_get_int(r, 64);
-		block->service = eggs_get_int(r, 64);
-		eggs_get_int(r, 64); /* sum of the whole block: readers check pages */
-		state = eggs_get_int(r, 32);
-		if (state > BLOCK_MISSING)
-			r->bad = true;
-		block->stored = state == BLOCK_STORED;
+static bool take_extent(struct wire_extent *told, struct eggs_extent *extent)
+{
+	extent->offset = told->offset;
+	extent->size = told->size;
+	extent->kind = told->body.kind;
+	extent->bytes = NULL;
+	extent->data = 0;
+	extent->parity = 0;
+	if (!told->size || told->offset > EGGS_FILE_BYTES_MAX || told->size > EGGS_FILE_BYTES_MAX)
+		return false;
+	switch (extent->kind) {
+	case EGGS_INLINE:
+		extent->bytes = told->body.inlined.at;
+		return told->body.inlined.len >= told->size &&
+		       told->body.inlined.len <= EGGS_INLINE_BYTES_MAX;
+	case EGGS_HOLE:
+		return true;
+	case EGGS_BLOCKS:
+		return take_blocks(&told->body.blocks, extent);
 	}
+	return false;
 }
 
 void eggs_get_extent(struct eggs_reader *r, struct eggs_extent *extent)
 {
-	u32 len;
+	struct wire_extent told;
 
-	extent->offset = eggs_get_int(r, 64);
-	extent->size = eggs_get_int(r, 64);
-	extent->kind = eggs_get_int(r, 32);
-	extent->bytes = NULL;
-	extent->data = 0;
-	extent->parity = 0;
-	if (r->bad || extent->size == 0 || extent->offset > EGGS_FILE_BYTES_MAX ||
-	    extent->size > EGGS_FILE_BYTES_MAX) {
-		r->bad = true;
-		return;
-	}
-	switch (extent->kind) {
-	case EGGS_INLINE:
-		extent->bytes = eggs_get_bytes(r, EGGS_INLINE_MAX, &len);
-		if (len < extent->size)
-			r->bad = true;
-		break;
-	case EGGS_HOLE:
-		break;
-	case EGGS_BLOCKS:
-		get_blocks(r, extent);
-		break;
-	default:
-		r->bad = true;
-	}
+	wire_get_extent(r, &told);
+	if (r->bad || !take_extent(&told, extent))
+		eggs_reader_fail(r);
 }
 
-int eggs_get_map_reply(struct eggs_reader *r, u64 *epoch)
+int eggs_get_map_reply(struct eggs_reader *r, struct wire_cluster_map *map)
 {
-	if (!is_variant(r, REGISTRY_REPLY_MAP))
+	struct wire_registry_reply reply;
+
+	if (!EGGS_GET(r, registry_reply, map, &reply) || reply.map.nodes.count > EGGS_NODES_MAX ||
+	    reply.map.services.count > EGGS_SERVICES_MAX || reply.map.groups.count > EGGS_GROUPS_MAX)
 		return -EPROTO;
-	*epoch = eggs_get_int(r, 64);
-	eggs_get_int(r, 64); /* when the map was taken */
-	return r->bad ? -EPROTO : 0;
-}
-
-u32 eggs_get_node_count(struct eggs_reader *r)
-{
-	return eggs_get_count(r, EGGS_NODES_MAX, 4);
-}
-
-void eggs_get_node(struct eggs_reader *r, struct eggs_node *node)
-{
-	node->node = eggs_get_int(r, 64);
-	node->address = eggs_get_bytes(r, EGGS_ADDRESS_MAX, &node->address_len);
-	eggs_get_int(r, 64); /* last heard from */
-	eggs_get_int(r, 64); /* started */
-}
-
-u32 eggs_get_service_count(struct eggs_reader *r)
-{
-	return eggs_get_count(r, EGGS_SERVICES_MAX, 10);
-}
-
-void eggs_get_service(struct eggs_reader *r, struct eggs_service *service)
-{
-	u32 state;
-
-	service->service = eggs_get_int(r, 64);
-	service->node = eggs_get_int(r, 64);
-	eggs_get_int(r, 32); /* failure domain */
-	eggs_get_int(r, 32); /* class */
-	state = eggs_get_int(r, 32);
-	if (state > STATE_LAST)
-		r->bad = true;
-	service->takes_reads = state == STATE_ACTIVE || state == STATE_NO_WRITE;
-	service->capacity_bytes = eggs_get_int(r, 64);
-	service->available_bytes = eggs_get_int(r, 64);
-	service->used_bytes = eggs_get_int(r, 64);
-	eggs_get_int(r, 64); /* number of blocks */
-	eggs_get_int(r, 64); /* last heard of */
-}
-
-u32 eggs_get_group_count(struct eggs_reader *r)
-{
-	return eggs_get_count(r, EGGS_GROUPS_MAX, 2);
+	*map = reply.map;
+	return 0;
 }
 
 void eggs_get_group(struct eggs_reader *r, struct eggs_group *group)
 {
-	u32 i;
+	struct wire_group_info told;
 
-	group->count = eggs_get_count(r, EGGS_REPLICAS_MAX, 1);
-	for (i = 0; i < group->count; i++)
-		group->replicas[i] = eggs_get_int(r, 64);
-	group->leader = eggs_get_bool(r) ? eggs_get_int(r, 64) : 0;
-}
-
-void eggs_skip_map_rest(struct eggs_reader *r)
-{
-	u32 count = eggs_get_count(r, EGGS_QUOTAS_MAX, 3);
-
-	for (; count && !r->bad; count--) {
-		eggs_get_int(r, 64); /* the directory */
-		if (eggs_get_bool(r))
-			eggs_get_int(r, 64); /* bytes */
-		if (eggs_get_bool(r))
-			eggs_get_int(r, 64); /* files */
+	wire_get_group_info(r, &told);
+	if (told.replicas.count > EGGS_REPLICAS_MAX) {
+		eggs_reader_fail(r);
+		return;
 	}
-	eggs_get_int(r, 32); /* feature level */
+	group->count = told.replicas.count;
+	for (u32 i = 0; i < group->count; i++)
+		group->replicas[i] = eggs_get_int(&told.replicas.items, 64);
+	group->leader = told.leader.is_some ? told.leader.value : 0;
 }

@@ -1,28 +1,15 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * The messages that a reader of files needs: questions are written, answers are read. Everything in
- * an answer is checked against its limit before it is used.
+ * The messages that a reader of files needs. The generated codec in protocol.c knows their bytes.
+ * These functions check each value of an answer against its limits before the module uses it.
  */
 #ifndef EGGSFS_MESSAGES_H
 #define EGGSFS_MESSAGES_H
 
-#include "wire.h"
+#include "protocol.h"
 
 #define EGGS_ROOT (1ULL << 51)
-#define EGGS_NAME_MAX 255
-#define EGGS_SYMLINK_MAX 4095
-#define EGGS_INLINE_MAX (16U << 10)
-#define EGGS_CELLS_MAX 32
-#define EGGS_DATA_MAX 16
-#define EGGS_PARITY_MAX 16
-#define EGGS_STRIPES_MAX 4096
-#define EGGS_BLOCK_BYTES_MAX (100ULL << 20)
-#define EGGS_EXTENT_BYTES_MAX (1ULL << 30)
-#define EGGS_FILE_BYTES_MAX (1ULL << 60)
-#define EGGS_LIST_MAX 4096
-#define EGGS_EXTENTS_MAX 4096
-#define EGGS_XATTRS_MAX 128
-#define EGGS_XATTR_VALUE_MAX (64U << 10)
+#define EGGS_CELLS_MAX (EGGS_DATA_BLOCKS_MAX + EGGS_PARITY_BLOCKS_MAX)
 #define EGGS_SHARDS 256
 #define EGGS_GROUP_COORDINATOR 256
 #define EGGS_GROUP_REGISTRY 257
@@ -30,20 +17,18 @@
 #define EGGS_REPLICAS_MAX 16
 #define EGGS_NODES_MAX (1U << 16)
 #define EGGS_SERVICES_MAX (1U << 18)
-#define EGGS_QUOTAS_MAX 10000
 #define EGGS_ADDRESS_MAX 255
 
-/* Refusals that a client does something about; messages.c has the errnos of all. */
-enum eggs_refusal {
-	EGGS_NOT_FOUND = 0,
-	EGGS_NO_SPACE = 12,
-	EGGS_LOCKED = 13,
-	EGGS_NEEDS_COORDINATOR = 14,
-	EGGS_UNSUPPORTED = 18,
-	EGGS_CHANGED = 20,
-	EGGS_CROSS_DIRECTORY = 25,
-	EGGS_NOT_REFUSED = 255,
-};
+#define EGGS_NOT_REFUSED 255
+
+/* Encodes a variant of a message. Its fields follow as designated initializers. */
+#define EGGS_PUT(w, type, variant, ...)                                               \
+	wire_put_##type(w, &(struct wire_##type){ .kind = wire_##type##_is_##variant, \
+						  .variant = { __VA_ARGS__ } })
+
+/* Decodes the rest of an answer into @reply. True if it is this variant. */
+#define EGGS_GET(r, type, variant, reply) \
+	(wire_get_##type(r, reply), eggs_reader_done(r) && (reply)->kind == wire_##type##_is_##variant)
 
 enum eggs_inode_kind { EGGS_DIRECTORY = 1, EGGS_FILE = 2, EGGS_SYMLINK = 3 };
 
@@ -57,24 +42,10 @@ static inline u8 eggs_inode_shard(u64 inode)
 	return inode;
 }
 
-struct eggs_attributes {
-	u64 inode;
-	u64 size;
-	u64 physical_bytes;
-	u32 links;
-	u32 mode;
-	u32 uid;
-	u32 gid;
-	s64 mtime;
-	s64 ctime;
-	s64 atime;
-	s64 created;
-};
-
 struct eggs_dentry {
 	u64 inode;
 	bool has_attributes;
-	struct eggs_attributes attributes;
+	struct wire_attributes attributes;
 };
 
 struct eggs_entry {
@@ -88,7 +59,7 @@ struct eggs_cursor {
 	bool begun;
 	u64 hash;
 	u8 name_len; /* 0: begin at the hash itself */
-	u8 name[EGGS_NAME_MAX];
+	u8 name[EGGS_NAME_BYTES_MAX];
 };
 
 struct eggs_block {
@@ -97,7 +68,11 @@ struct eggs_block {
 	bool stored;
 };
 
-enum eggs_extent_kind { EGGS_INLINE, EGGS_HOLE, EGGS_BLOCKS };
+enum eggs_extent_kind {
+	EGGS_INLINE = wire_extent_body_is_inlined,
+	EGGS_HOLE = wire_extent_body_is_hole,
+	EGGS_BLOCKS = wire_extent_body_is_blocks,
+};
 
 struct eggs_extent {
 	u64 offset;
@@ -111,21 +86,6 @@ struct eggs_extent {
 	struct eggs_block blocks[EGGS_CELLS_MAX];
 };
 
-struct eggs_node {
-	u64 node;
-	const u8 *address;
-	u32 address_len;
-};
-
-struct eggs_service {
-	u64 service;
-	u64 node;
-	bool takes_reads;
-	u64 capacity_bytes;
-	u64 available_bytes;
-	u64 used_bytes;
-};
-
 struct eggs_group {
 	u32 count;
 	u64 replicas[EGGS_REPLICAS_MAX];
@@ -136,17 +96,11 @@ struct eggs_group {
 struct eggs_outcome {
 	bool elsewhere; /* ask again: another process, or later */
 	u64 leader; /* the process to ask, 0 if unknown */
-	u32 refusal; /* one of enum eggs_refusal, or another one */
-};
-
-struct eggs_challenge {
-	u8 version;
-	const u8 *nonce;
-	const u8 *proof;
+	u32 refusal; /* one of wire_refusal_is_*, or EGGS_NOT_REFUSED */
 };
 
 void eggs_put_hello(struct eggs_writer *w, const u8 *nonce, const char *program);
-int eggs_get_challenge(struct eggs_reader *r, struct eggs_challenge *challenge);
+int eggs_get_challenge(struct eggs_reader *r, struct wire_challenge *challenge);
 
 void eggs_put_map(struct eggs_writer *w);
 void eggs_put_lookup(struct eggs_writer *w, u64 dir, const void *name, u32 len);
@@ -166,40 +120,28 @@ int eggs_get_result(struct eggs_reader *r, struct eggs_outcome *outcome);
 /* Reads up to the sums of @pages pages, which eggs_get_int gives one by one. */
 int eggs_get_pages(struct eggs_reader *r, u32 pages);
 
-/* Parts of answers. */
-u64 eggs_get_inode(struct eggs_reader *r);
-void eggs_get_attributes(struct eggs_reader *r, struct eggs_attributes *attributes);
+/* Turns @r into a reader of the items of @list, which may have @most items. */
+int eggs_enter_list(struct eggs_reader *r, const struct eggs_list *list, u32 most, u32 *count);
 
 int eggs_get_dentry_reply(struct eggs_reader *r, struct eggs_dentry *dentry);
-int eggs_get_attributes_reply(struct eggs_reader *r, struct eggs_attributes *attributes);
+int eggs_get_attributes_reply(struct eggs_reader *r, struct wire_attributes *attributes);
 int eggs_get_target_reply(struct eggs_reader *r, const u8 **target, u32 *len);
 int eggs_get_xattr_reply(struct eggs_reader *r, const u8 **value, u32 *len);
-/* These give the number of items; the functions below read one each. */
-int eggs_get_listing_reply(struct eggs_reader *r, u32 *entries);
+/* These leave @r at the items and give their number. The functions below read one each. */
 int eggs_get_extents_reply(struct eggs_reader *r, u32 *extents);
 int eggs_get_xattrs_reply(struct eggs_reader *r, u32 *xattrs);
-void eggs_get_entry(struct eggs_reader *r, struct eggs_entry *entry);
 /*
- * Checks all entries of a listing before the first is used, and finds out whether more follow. They
- * have to come in order and behind @after: else a listing might never end.
+ * Checks all entries before the first is used. They have to come in order and behind @after: else a
+ * listing might never end.
  */
-int eggs_check_entries(const struct eggs_reader *r, u32 entries, const struct eggs_cursor *after,
-		       bool *more);
+int eggs_get_listing_reply(struct eggs_reader *r, const struct eggs_cursor *after, u32 *entries,
+			   bool *more);
+void eggs_get_entry(struct eggs_reader *r, struct eggs_entry *entry);
 void eggs_get_extent(struct eggs_reader *r, struct eggs_extent *extent);
 void eggs_get_xattr(struct eggs_reader *r, const u8 **name, u32 *name_len, const u8 **value,
 		    u32 *value_len);
 
-/*
- * The map of the cluster: nodes, then services, groups and quotas, each with its number of items
- * before it. Shards enforce quotas, so the module skips them.
- */
-int eggs_get_map_reply(struct eggs_reader *r, u64 *epoch);
-u32 eggs_get_node_count(struct eggs_reader *r);
-void eggs_get_node(struct eggs_reader *r, struct eggs_node *node);
-u32 eggs_get_service_count(struct eggs_reader *r);
-void eggs_get_service(struct eggs_reader *r, struct eggs_service *service);
-u32 eggs_get_group_count(struct eggs_reader *r);
+int eggs_get_map_reply(struct eggs_reader *r, struct wire_cluster_map *map);
 void eggs_get_group(struct eggs_reader *r, struct eggs_group *group);
-void eggs_skip_map_rest(struct eggs_reader *r);
 
 #endif

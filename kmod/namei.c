@@ -37,7 +37,7 @@ static int enter(struct inode *dir, struct dentry *dentry, u64 number, u64 size,
 		 const struct eggs_new_attributes *new)
 {
 	s64 now = ktime_get_real_ns();
-	struct eggs_attributes attributes = {
+	struct wire_attributes attributes = {
 		.inode = number,
 		.size = size,
 		.links = 1,
@@ -153,7 +153,7 @@ static int rename_in(struct eggs_cluster *cluster, const struct eggs_name *from,
 	err = eggs_change_shard(cluster, from->dir, change);
 	if (!err)
 		err = eggs_get_done_reply(&change->r);
-	*is_decided = !err || change->refusal != EGGS_NEEDS_COORDINATOR;
+	*is_decided = !err || change->refusal != wire_refusal_is_needs_coordinator;
 	eggs_change_end(change);
 	return err;
 }

@@ -28,7 +28,8 @@ static int read_extent(struct inode *inode, const struct eggsfs_sink *sink, u64 
 	case EGGS_INLINE:
 		eggsfs_fill(sink, extent->offset, extent->bytes, extent->size);
 		break;
-	case EGGS_HOLE: /* pages are zero before they are filled */
+	case EGGS_HOLE:
+		eggsfs_fill(sink, pos, NULL, *upto - pos);
 		break;
 	case EGGS_BLOCKS:
 		err = eggsfs_read_blocks(&eggsfs_of(inode->i_sb)->cluster, extent,
@@ -51,8 +52,6 @@ static int read_pages(struct inode *inode, const struct eggsfs_sink *sink, bool 
 	unsigned int i;
 	int err = 0;
 
-	for (i = 0; i < sink->count; i++)
-		clear_highpage(sink->pages[i]);
 	while (pos < end && !err) {
 		u64 upto = end;
 
@@ -67,6 +66,7 @@ static int read_pages(struct inode *inode, const struct eggsfs_sink *sink, bool 
 		}
 		pos = upto;
 	}
+	eggsfs_fill(sink, pos, NULL, sink->count * PAGE_SIZE); /* behind the end of the file */
 	for (i = 0; i < sink->count; i++)
 		flush_dcache_page(sink->pages[i]);
 	return err;

@@ -20,6 +20,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#define __maybe_unused __attribute__((unused))
+
 typedef uint8_t u8;
 typedef uint16_t u16;
 typedef uint32_t u32;

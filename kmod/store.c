@@ -96,7 +96,7 @@ static struct eggs_payload *parity_block(const struct store *store, u8 index)
 {
 	const struct eggs_new_extent *extent = &store->extent;
 	struct eggs_payload *payload = eggs_payload_new(block_pages(extent));
-	u8 factors[EGGS_DATA_MAX], from[EGGS_DATA_MAX];
+	u8 factors[EGGS_DATA_BLOCKS_MAX], from[EGGS_DATA_BLOCKS_MAX];
 	u32 at;
 	u8 i;
 
@@ -194,7 +194,7 @@ static int place_all(struct store *store, const struct eggs_services *exclude, b
 		return -ENOMEM;
 	eggs_put_add_extent(&change->w, store->transient, &store->extent, exclude);
 	err = eggs_change_shard(store->cluster, store->transient->file, change);
-	*is_refused = err && change->refusal == EGGS_NO_SPACE;
+	*is_refused = err && change->refusal == wire_refusal_is_no_space;
 	if (!err)
 		err = eggs_get_placed_reply(&change->r, &count);
 	for (i = 0; i < store->blocks; i++)

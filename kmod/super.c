@@ -69,7 +69,7 @@ static int eggsfs_statfs(struct dentry *dentry, struct kstatfs *stat)
 	stat->f_blocks = map->capacity_bytes / EGGS_PAGE_BYTES;
 	stat->f_bfree = map->available_bytes / EGGS_PAGE_BYTES;
 	stat->f_bavail = stat->f_bfree;
-	stat->f_namelen = EGGS_NAME_MAX;
+	stat->f_namelen = EGGS_NAME_BYTES_MAX;
 	eggs_map_put(map);
 	return 0;
 }

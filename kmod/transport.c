@@ -179,7 +179,7 @@ static int greet(struct eggs_connection *connection, u64 step, const struct eggs
 static int shake_hands(struct eggs_transport *transport, struct eggs_connection *connection,
 		       unsigned long deadline)
 {
-	struct eggs_challenge challenge;
+	struct wire_challenge challenge;
 	u8 question[64], answer[128], nonce[16], proof[32];
 	struct eggs_writer w;
 	struct eggs_reader r;
@@ -361,7 +361,9 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 	if (err || !header.payload_bytes)
 		return err;
 	iov_iter_bvec(&message.msg_iter, READ, call->pages, call->page_count, payload);
-	err = receive(connection, &message, call->deadline);
+	mutex_lock(&call->receiving);
+	err = READ_ONCE(call->given_up) ? -ECANCELED : receive(connection, &message, call->deadline);
+	mutex_unlock(&call->receiving);
 	call->has_pages = !err;
 	return err;
 }
@@ -393,7 +395,7 @@ static void free_call(struct kref *ref)
 
 	for (i = 0; i < call->page_count; i++)
 		if (call->pages[i].bv_page)
-			__free_page(call->pages[i].bv_page);
+			put_page(call->pages[i].bv_page);
 	kvfree(call->pages);
 	kvfree(call->answer);
 	if (call->payload)
@@ -447,7 +449,7 @@ static void run_call(struct work_struct *work)
 	kref_put(&call->ref, free_call);
 }
 
-static int make_pages(struct eggs_call *call, u32 pages)
+static int make_pages(struct eggs_call *call, u32 pages, struct page **targets)
 {
 	u32 i;
 
@@ -456,7 +458,11 @@ static int make_pages(struct eggs_call *call, u32 pages)
 		return -ENOMEM;
 	call->page_count = pages;
 	for (i = 0; i < pages; i++) {
-		call->pages[i].bv_page = alloc_page(GFP_KERNEL);
+		struct page *target = targets ? targets[i] : NULL;
+
+		if (target)
+			get_page(target);
+		call->pages[i].bv_page = target ?: alloc_page(GFP_KERNEL);
 		call->pages[i].bv_len = EGGS_PAGE_BYTES;
 		if (!call->pages[i].bv_page)
 			return -ENOMEM;
@@ -505,6 +511,7 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 		return ERR_PTR(-ENOMEM);
 	kref_init(&call->ref);
 	mutex_init(&call->lock);
+	mutex_init(&call->receiving);
 	init_completion(&call->done);
 	INIT_WORK(&call->work, run_call);
 	call->transport = transport;
@@ -520,7 +527,7 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 	if (call->payload)
 		kref_get(&call->payload->ref);
 	if (message->pages) {
-		err = make_pages(call, message->pages);
+		err = make_pages(call, message->pages, message->targets);
 		if (err) {
 			kref_put(&call->ref, free_call);
 			return ERR_PTR(err);
@@ -548,6 +555,9 @@ void eggs_call_end(struct eggs_call *call)
 		if (call->connection)
 			kernel_sock_shutdown(call->connection->socket, SHUT_RDWR);
 		mutex_unlock(&call->lock);
+		/* After the shutdown the worker does not wait for the server, so this is short. */
+		mutex_lock(&call->receiving);
+		mutex_unlock(&call->receiving);
 	}
 	kref_put(&call->ref, free_call);
 }

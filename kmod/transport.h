@@ -4,8 +4,7 @@
  *
  * A worker carries each call, one at a time on a connection; connections are kept for the next
  * call. The caller waits for the worker, can be killed while it does, and leaves no trace then: the
- * worker's connection is shut down, and memory that the answer is received into belongs to the
- * call.
+ * worker's connection is shut down, and the worker writes to no page of the caller afterwards.
  */
 #ifndef EGGSFS_TRANSPORT_H
 #define EGGSFS_TRANSPORT_H
@@ -71,6 +70,8 @@ struct eggs_message {
 	u32 body_len;
 	struct eggs_payload *payload; /* or NULL */
 	u32 pages; /* that the answer has, unless it is a refusal */
+	/* Where to receive them. The call allocates those that are NULL, or all without @targets. */
+	struct page **targets;
 };
 
 struct eggs_call {
@@ -82,6 +83,7 @@ struct eggs_call {
 	struct mutex lock; /* guards the two below */
 	struct eggs_connection *connection;
 	bool given_up;
+	struct mutex receiving; /* held while the worker writes to @pages */
 
 	struct sockaddr_storage address;
 	u16 kind;
@@ -127,7 +129,7 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 				  const struct eggs_message *message, unsigned int timeout_ms);
 /* Waits until it is answered, or for some time: 0, or a negative errno. */
 int eggs_call_wait(struct eggs_call *call, unsigned int timeout_ms);
-/* Ends it, whether it is answered or not. */
+/* Ends it, whether it is answered or not. The targets do not change afterwards. */
 void eggs_call_end(struct eggs_call *call);
 
 #endif

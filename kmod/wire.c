@@ -150,7 +150,7 @@ void eggs_reader_init(struct eggs_reader *r, const void *bytes, size_t len)
 	r->bad = false;
 }
 
-static void spoil(struct eggs_reader *r)
+void eggs_reader_fail(struct eggs_reader *r)
 {
 	r->bad = true;
 	r->at = r->end;
@@ -159,7 +159,7 @@ static void spoil(struct eggs_reader *r)
 u8 eggs_get_u8(struct eggs_reader *r)
 {
 	if (r->at == r->end) {
-		spoil(r);
+		eggs_reader_fail(r);
 		return 0;
 	}
 	return *r->at++;
@@ -186,7 +186,7 @@ u64 eggs_get_int(struct eggs_reader *r, unsigned int bits)
 		if (!(byte & 0x80))
 			return value;
 	}
-	spoil(r);
+	eggs_reader_fail(r);
 	return 0;
 }
 
@@ -202,16 +202,16 @@ bool eggs_get_bool(struct eggs_reader *r)
 	u8 byte = eggs_get_u8(r);
 
 	if (byte > 1)
-		spoil(r);
+		eggs_reader_fail(r);
 	return byte == 1;
 }
 
-u32 eggs_get_count(struct eggs_reader *r, u32 most, size_t item_bytes)
+u32 eggs_get_count(struct eggs_reader *r)
 {
 	u64 count = eggs_get_int(r, 64);
 
-	if (count > most || count * item_bytes > (size_t)(r->end - r->at)) {
-		spoil(r);
+	if (count > (size_t)(r->end - r->at)) {
+		eggs_reader_fail(r);
 		return 0;
 	}
 	return count;
@@ -222,17 +222,18 @@ const u8 *eggs_get_fixed(struct eggs_reader *r, size_t len)
 	const u8 *at = r->at;
 
 	if (len > (size_t)(r->end - r->at)) {
-		spoil(r);
+		eggs_reader_fail(r);
 		return NULL;
 	}
 	r->at += len;
 	return at;
 }
 
-const u8 *eggs_get_bytes(struct eggs_reader *r, u32 most, u32 *len)
+struct eggs_bytes eggs_get_bytes(struct eggs_reader *r)
 {
-	*len = eggs_get_count(r, most, 1);
-	return r->bad ? NULL : eggs_get_fixed(r, *len);
+	u32 len = eggs_get_count(r);
+
+	return (struct eggs_bytes){ eggs_get_fixed(r, len), len };
 }
 
 bool eggs_reader_done(const struct eggs_reader *r)
@@ -275,8 +276,9 @@ void eggs_put_signed(struct eggs_writer *w, s64 value)
 	eggs_put_int(w, (u64)value << 1 ^ (value < 0 ? ~0ULL : 0));
 }
 
-void eggs_put_bytes(struct eggs_writer *w, const void *bytes, size_t len)
+void eggs_put_bytes(struct eggs_writer *w, struct eggs_bytes bytes)
 {
-	eggs_put_int(w, len);
-	eggs_put_fixed(w, bytes, len);
+	eggs_put_int(w, bytes.len);
+	if (bytes.len)
+		eggs_put_fixed(w, bytes.at, bytes.len);
 }

@@ -39,6 +39,18 @@ struct eggs_reader {
 	bool bad;
 };
 
+/* Bytes within a message. */
+struct eggs_bytes {
+	const void *at;
+	u32 len;
+};
+
+/* A list within a message. Each of its items decodes. */
+struct eggs_list {
+	u32 count;
+	struct eggs_reader items;
+};
+
 struct eggs_writer {
 	u8 *bytes;
 	size_t len;
@@ -65,13 +77,14 @@ void eggs_header_encode(const struct eggs_header *header, u8 *out);
 int eggs_header_decode(const u8 *bytes, struct eggs_header *header);
 
 void eggs_reader_init(struct eggs_reader *r, const void *bytes, size_t len);
+void eggs_reader_fail(struct eggs_reader *r);
 u64 eggs_get_int(struct eggs_reader *r, unsigned int bits);
 s64 eggs_get_signed(struct eggs_reader *r);
 u8 eggs_get_u8(struct eggs_reader *r);
 bool eggs_get_bool(struct eggs_reader *r);
-/* The number of items that follow, each of at least @item_bytes bytes. */
-u32 eggs_get_count(struct eggs_reader *r, u32 most, size_t item_bytes);
-const u8 *eggs_get_bytes(struct eggs_reader *r, u32 most, u32 *len);
+/* The number of items that follow, each of at least one byte. */
+u32 eggs_get_count(struct eggs_reader *r);
+struct eggs_bytes eggs_get_bytes(struct eggs_reader *r);
 const u8 *eggs_get_fixed(struct eggs_reader *r, size_t len);
 /* Whether all was read, and nothing is left. */
 bool eggs_reader_done(const struct eggs_reader *r);
@@ -81,6 +94,6 @@ void eggs_put_int(struct eggs_writer *w, u64 value);
 void eggs_put_signed(struct eggs_writer *w, s64 value);
 void eggs_put_u8(struct eggs_writer *w, u8 value);
 void eggs_put_fixed(struct eggs_writer *w, const void *bytes, size_t len);
-void eggs_put_bytes(struct eggs_writer *w, const void *bytes, size_t len);
+void eggs_put_bytes(struct eggs_writer *w, struct eggs_bytes bytes);
 
 #endif

@@ -96,7 +96,7 @@ int eggsfs_copy_xattrs(struct eggsfs *fs, u64 from, u64 to)
 	if (err)
 		return err;
 	err = eggs_get_xattrs_reply(&r, &count);
-	for (i = 0; i < count && !err; i++) {
+	for (i = 0; !err && i < count; i++) {
 		eggs_get_xattr(&r, &name, &name_len, &value, &value_len);
 		err = r.bad ? -EPROTO : set_on(fs, to, name, name_len, value, value_len);
 	}
@@ -130,7 +130,7 @@ ssize_t eggsfs_listxattr(struct dentry *dentry, char *list, size_t size)
 	if (err)
 		return err;
 	err = eggs_get_xattrs_reply(&r, &count);
-	for (i = 0; i < count && !err; i++) {
+	for (i = 0; !err && i < count; i++) {
 		eggs_get_xattr(&r, &name, &name_len, &value, &value_len);
 		if (r.bad) {
 			err = -EPROTO;

@@ -59,11 +59,11 @@ for part in "$@"; do
         need /usr/include/libelf.h libelf-dev
         need /usr/include/openssl/ssl.h libssl-dev
         need '/lib/modules/*/build' linux-headers-amd64
+        need '/usr/src/linux-source-*.tar.xz' linux-source
         ;;
     # Its guest with two processors.
     smp)
         need qemu-system-x86_64 qemu-system-x86
-        need '/usr/src/linux-source-*.tar.xz' linux-source
         ;;
     python)
         python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3 python3-venv"

@@ -220,7 +220,7 @@ static int read_entries(struct eggs_reader *r, const struct eggs_cursor *after)
 	bool more;
 	u32 count;
 
-	if (eggs_get_listing_reply(r, &count) || eggs_check_entries(r, count, after, &more))
+	if (eggs_get_listing_reply(r, after, &count, &more))
 		return -EPROTO;
 	return count;
 }
@@ -233,7 +233,6 @@ static int read_extents(struct eggs_reader *r, struct eggs_extent *extent)
 		return -EPROTO;
 	for (i = 0; i < count && !r->bad; i++)
 		eggs_get_extent(r, extent);
-	eggs_get_bool(r);
 	return eggs_reader_done(r) ? (int)count : -EPROTO;
 }
 
@@ -249,36 +248,34 @@ static int read_xattrs(struct eggs_reader *r)
 	return eggs_reader_done(r) ? (int)count : -EPROTO;
 }
 
-static int read_map(struct eggs_reader *r, struct eggs_node *node, struct eggs_service *service,
-		    struct eggs_group *group)
+static int read_map(struct eggs_reader *r, struct wire_node_info *node,
+		    struct wire_block_service_info *service, struct eggs_group *group)
 {
-	u64 epoch;
-	u32 i, count;
+	struct wire_cluster_map map;
 
-	if (eggs_get_map_reply(r, &epoch))
+	if (eggs_get_map_reply(r, &map))
 		return -EPROTO;
-	for (i = 0, count = eggs_get_node_count(r); i < count && !r->bad; i++)
-		eggs_get_node(r, node);
-	for (i = 0, count = eggs_get_service_count(r); i < count && !r->bad; i++)
-		eggs_get_service(r, service);
-	for (i = 0, count = eggs_get_group_count(r); i < count && !r->bad; i++)
-		eggs_get_group(r, group);
-	eggs_skip_map_rest(r);
-	return eggs_reader_done(r) ? 0 : -EPROTO;
+	while (map.nodes.count--)
+		wire_get_node_info(&map.nodes.items, node);
+	while (map.services.count--)
+		wire_get_block_service_info(&map.services.items, service);
+	while (map.groups.count--)
+		eggs_get_group(&map.groups.items, group);
+	return map.groups.items.bad ? -EPROTO : 0;
 }
 
 /* Reads an answer as each of the messages that there are. */
 static int read_as(unsigned int what, const u8 *bytes, size_t len)
 {
 	static const struct eggs_cursor start;
-	struct eggs_attributes attributes;
-	struct eggs_challenge challenge;
+	struct wire_attributes attributes;
+	struct wire_challenge challenge;
 	struct eggs_outcome outcome;
-	struct eggs_service service;
+	struct wire_block_service_info service;
 	struct eggs_dentry dentry;
 	struct eggs_extent extent;
 	struct eggs_group group;
-	struct eggs_node node;
+	struct wire_node_info node;
 	struct eggs_reader r;
 	struct eggs_transient reserved;
 	struct eggs_policies policies;
@@ -374,13 +371,13 @@ static void policies_of_a_directory(void)
 
 static void contents(void)
 {
-	struct eggs_attributes a;
-	struct eggs_service service;
+	struct wire_attributes a;
+	struct wire_block_service_info service;
 	struct eggs_extent extent;
 	struct eggs_outcome outcome;
 	struct eggs_group group;
 	struct eggs_reader r;
-	struct eggs_node node;
+	struct wire_node_info node;
 	u8 bytes[256];
 
 	eggs_reader_init(&r, bytes, golden("ShardReply.Attributes", 0, bytes));
@@ -395,9 +392,10 @@ static void contents(void)
 		      extent.blocks[0].stored,
 	      "an extent");
 	eggs_reader_init(&r, bytes, golden("RegistryReply.Map", 0, bytes));
-	check(!read_map(&r, &node, &service, &group) && node.address_len == 3 &&
-		      !memcmp(node.address, "a:1", 3) && service.service == 9 &&
-		      service.node == node.node && !service.takes_reads &&
+	check(!read_map(&r, &node, &service, &group) && node.address.len == 3 &&
+		      !memcmp(node.address.at, "a:1", 3) && service.service == 9 &&
+		      service.node == node.node &&
+		      service.state.kind != wire_service_state_is_active &&
 		      service.capacity_bytes == 2 && group.count == 1 &&
 		      group.replicas[0] == node.node && group.leader == 0,
 	      "a map");
@@ -418,12 +416,13 @@ static void listings_end(void)
 	struct eggs_reader r;
 	u8 bytes[512];
 	size_t len = golden("ShardReply.Listing", 0, bytes), one = len - 3;
+	bool more;
 	u32 count;
 
 	eggs_reader_init(&r, bytes, len);
 	check(read_entries(&r, &after) == 1, "a listing");
 	eggs_reader_init(&r, bytes, len);
-	eggs_get_listing_reply(&r, &count);
+	eggs_get_listing_reply(&r, &after, &count, &more);
 	eggs_get_entry(&r, &entry);
 	after.begun = true;
 	after.hash = entry.hash;
@@ -480,7 +479,7 @@ static void damaged_answers(unsigned int rounds)
 		len = golden(answers[what], 0, good + has_result) + has_result;
 		check(read_copy(what, good, len) >= (what == 8 ? -EAGAIN : 0), answers[what]);
 		for (size_t cut = 0; cut < len; cut++)
-			refused &= read_copy(what, good, cut) < 0 || what == 9;
+			refused &= read_copy(what, good, cut) < 0;
 		for (unsigned int round = 0; round < rounds; round++) {
 			size_t part = 1 + next_random(&random) % sizeof(bytes);
 
@@ -559,6 +558,28 @@ static void erasure(void)
 	check(right, "every loss of four cells of 10+4 is made good");
 }
 
+/* Vector instructions take the multiples of 32 bytes. Single bytes take the scalar loop. */
+static void vector_coding(void)
+{
+	u8 from[300], whole[300], single[300];
+	u64 random = 7;
+	bool right = true;
+
+	for (unsigned int factor = 0; factor < 256; factor++) {
+		size_t start = factor % 5, len = 256 + factor % 39;
+
+		for (size_t at = 0; at < sizeof(from); at++) {
+			from[at] = at * 7 + factor;
+			whole[at] = single[at] = next_random(&random);
+		}
+		eggs_erasure_add(whole + start, from + start, len, factor);
+		for (size_t at = start; at < start + len; at++)
+			eggs_erasure_add(single + at, from + at, 1, factor);
+		right &= !memcmp(whole, single, sizeof(whole));
+	}
+	check(right, "vector instructions give the same products");
+}
+
 int main(int argc, char **argv)
 {
 	questions();
@@ -569,6 +590,7 @@ int main(int argc, char **argv)
 	listings_end();
 	frames();
 	erasure();
+	vector_coding();
 	damaged_answers(argc > 1 ? atoi(argv[1]) : 200000);
 	printf("%u passed, %u failed\n", passed, failed);
 	return failed > 0;

@@ -32,3 +32,7 @@ check "load and unload the module a hundred times" guest 'umount /mnt/eggs && fo
 done'
 check "mount again" guest_mount
 at=/mnt/eggs
+
+helper="$here/../packages/client/mount.eggsfs 127.0.0.1:10001 /mnt/again -o kernel,_netdev,secret_file=$WORK/cluster/secret/client"
+check "mount.eggsfs mounts for writing" guest "$helper && echo text >/mnt/again/by-helper && umount /mnt/again"
+check "and with ro for reading" guest "$helper,ro && grep text /mnt/again/by-helper && ! rm -f /mnt/again/by-helper && umount /mnt/again"

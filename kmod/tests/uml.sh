@@ -4,6 +4,7 @@
 # uml.sh DIR debug compiles one from Debian's source that finds memory errors, leaks and deadlocks, and can refuse memory: ten minutes
 # of processor time. SOURCE names another linux-source-*.tar.xz for it than that in /usr/src; from 6.19 on, it has two processors.
 # uml.sh DIR smp compiles one for QEMU instead, with two processors, that finds much of the same: twenty minutes.
+# A compiled guest is kept until its source or its configuration changes.
 # Needs the packages linux-source-6.1 (for debug) flex bison bc libelf-dev libssl-dev kmod busybox-static xz-utils.
 set -eu
 here=$(dirname "$(readlink -f "$0")")
@@ -40,15 +41,19 @@ if [ -z "${2:-}" ]; then
 	rm -r package ./*.deb
 	exit
 fi
-if [ -z "$(find_source)" ]; then
-	tar -C "$dir.source" -xf "${SOURCE:-$(find /usr/src -maxdepth 1 -name 'linux-source-*.tar.xz' | sort -V | tail -1)}"
-fi
+archive=${SOURCE:-$(find /usr/src -maxdepth 1 -name 'linux-source-*.tar.xz' | sort -V | tail -1)}
+key=$(cat "$archive" "$here/uml.config" "$here/uml-$2.config" | sha256sum)
+[ "$(cat "$dir/built-from" 2>/dev/null)" != "$key" ] || exit 0
+echo "compiling the $2 guest in $dir: some minutes, and only once"
+rm -rf "$dir/built-from" "$dir.source"/linux-source-*
+tar -C "$dir.source" --touch --exclude='*.dts*' --exclude='*/drivers/gpu/*.[ch]' -xf "$archive"
 if [ "$2" = smp ]; then
 	arch=ARCH=x86_64
 	target=bzImage
 fi
 cat "$here/uml.config" "$here/uml-$2.config" >"$dir.source/config"
 export KCONFIG_ALLCONFIG="$dir.source/config"
-run allnoconfig
-run -j"${JOBS:-$(nproc)}" $target modules_prepare
+run -s allnoconfig
+run -s -j"${JOBS:-$(nproc)}" $target modules_prepare
 cp "$dir/vmlinux.symvers" "$dir/Module.symvers"
+echo "$key" >"$dir/built-from"

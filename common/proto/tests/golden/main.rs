@@ -30,6 +30,7 @@ macro_rules! pin {
 
 mod audit;
 mod basics;
+mod kernel_codec;
 mod refusals;
 mod servers;
 mod shard_replies;

@@ -1,0 +1,1354 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/* Generated from common/proto by `make reference`. Do not edit. */
+#include "protocol.h"
+
+void wire_put_peer_role(struct eggs_writer *w, const struct wire_peer_role *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_peer_role_is_client:
+		break;
+	case wire_peer_role_is_server:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_hello(struct eggs_writer *w, const struct wire_hello *v)
+{
+	eggs_put_u8(w, v->version_min);
+	eggs_put_u8(w, v->version_max);
+	wire_put_peer_role(w, &v->role);
+	eggs_put_fixed(w, v->nonce, 16);
+	eggs_put_bytes(w, v->program);
+}
+
+void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		eggs_put_int(w, v->value);
+}
+
+void wire_put_registry_request_map(struct eggs_writer *w, const struct wire_registry_request_map *v)
+{
+	wire_put_option_u64(w, &v->known);
+}
+
+void wire_put_registry_request(struct eggs_writer *w, const struct wire_registry_request *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_registry_request_is_map:
+		wire_put_registry_request_map(w, &v->map);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_block_facts(struct eggs_writer *w, const struct wire_block_facts *v)
+{
+	eggs_put_int(w, v->service);
+	eggs_put_int(w, v->block);
+	eggs_put_int(w, v->size);
+	eggs_put_int(w, v->checksum);
+}
+
+void wire_put_block_request_write(struct eggs_writer *w, const struct wire_block_request_write *v)
+{
+	wire_put_block_facts(w, &v->facts);
+	eggs_put_int(w, v->expiry);
+	eggs_put_fixed(w, v->certificate, 16);
+}
+
+void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v)
+{
+	eggs_put_int(w, v->service);
+	eggs_put_int(w, v->block);
+	eggs_put_int(w, v->page);
+	eggs_put_int(w, v->pages);
+}
+
+void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_block_request_is_write:
+		wire_put_block_request_write(w, &v->write);
+		break;
+	case wire_block_request_is_read:
+		wire_put_block_request_read(w, &v->read);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_request_id(struct eggs_writer *w, const struct wire_request_id *v)
+{
+	eggs_put_int(w, v->client);
+	eggs_put_int(w, v->sequence);
+}
+
+void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v)
+{
+	wire_put_request_id(w, &v->id);
+}
+
+void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_shard_request_is_query:
+		break;
+	case wire_shard_request_is_change:
+		wire_put_shard_request_change(w, &v->change);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_shard_call(struct eggs_writer *w, const struct wire_shard_call *v)
+{
+	eggs_put_u8(w, v->shard);
+	wire_put_shard_request(w, &v->request);
+}
+
+void wire_put_shard_query_lookup(struct eggs_writer *w, const struct wire_shard_query_lookup *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+}
+
+void wire_put_shard_query_stat(struct eggs_writer *w, const struct wire_shard_query_stat *v)
+{
+	eggs_put_int(w, v->inode);
+}
+
+void wire_put_option_bytes(struct eggs_writer *w, const struct wire_option_bytes *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		eggs_put_bytes(w, v->value);
+}
+
+void wire_put_directory_cursor(struct eggs_writer *w, const struct wire_directory_cursor *v)
+{
+	eggs_put_int(w, v->hash);
+	wire_put_option_bytes(w, &v->name);
+}
+
+void wire_put_option_directory_cursor(struct eggs_writer *w, const struct wire_option_directory_cursor *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_directory_cursor(w, &v->value);
+}
+
+void wire_put_shard_query_list(struct eggs_writer *w, const struct wire_shard_query_list *v)
+{
+	eggs_put_int(w, v->dir);
+	wire_put_option_directory_cursor(w, &v->after);
+	eggs_put_int(w, v->limit);
+}
+
+void wire_put_shard_query_read_link(struct eggs_writer *w, const struct wire_shard_query_read_link *v)
+{
+	eggs_put_int(w, v->inode);
+}
+
+void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard_query_extents *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->offset);
+	eggs_put_int(w, v->limit);
+	wire_put_option_u64(w, &v->cookie);
+}
+
+void wire_put_shard_query_directory(struct eggs_writer *w, const struct wire_shard_query_directory *v)
+{
+	eggs_put_int(w, v->dir);
+}
+
+void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_shard_query_get_xattr *v)
+{
+	eggs_put_int(w, v->inode);
+	eggs_put_bytes(w, v->name);
+}
+
+void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v)
+{
+	eggs_put_int(w, v->inode);
+}
+
+void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_shard_query_is_lookup:
+		wire_put_shard_query_lookup(w, &v->lookup);
+		break;
+	case wire_shard_query_is_stat:
+		wire_put_shard_query_stat(w, &v->stat);
+		break;
+	case wire_shard_query_is_list:
+		wire_put_shard_query_list(w, &v->list);
+		break;
+	case wire_shard_query_is_read_link:
+		wire_put_shard_query_read_link(w, &v->read_link);
+		break;
+	case wire_shard_query_is_extents:
+		wire_put_shard_query_extents(w, &v->extents);
+		break;
+	case wire_shard_query_is_directory:
+		wire_put_shard_query_directory(w, &v->directory);
+		break;
+	case wire_shard_query_is_get_xattr:
+		wire_put_shard_query_get_xattr(w, &v->get_xattr);
+		break;
+	case wire_shard_query_is_list_xattrs:
+		wire_put_shard_query_list_xattrs(w, &v->list_xattrs);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_add_inline(struct eggs_writer *w, const struct wire_add_inline *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->offset);
+	eggs_put_bytes(w, v->content);
+}
+
+void wire_put_add_hole(struct eggs_writer *w, const struct wire_add_hole *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->offset);
+	eggs_put_int(w, v->size);
+}
+
+void wire_put_storage_class(struct eggs_writer *w, const struct wire_storage_class *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_storage_class_is_hdd:
+		break;
+	case wire_storage_class_is_flash:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_scheme(struct eggs_writer *w, const struct wire_scheme *v)
+{
+	eggs_put_u8(w, v->data);
+	eggs_put_u8(w, v->parity);
+}
+
+void wire_put_extent_layout(struct eggs_writer *w, const struct wire_extent_layout *v)
+{
+	wire_put_scheme(w, &v->scheme);
+	eggs_put_int(w, v->stripes);
+	eggs_put_int(w, v->cell_bytes);
+}
+
+void wire_put_list_u64(struct eggs_writer *w, const struct wire_list_u64 *v)
+{
+	eggs_put_int(w, v->count);
+	for (u32 i = 0; i < v->count; i++)
+		eggs_put_int(w, v->items[i]);
+}
+
+void wire_put_new_extent(struct eggs_writer *w, const struct wire_new_extent *v)
+{
+	eggs_put_int(w, v->size);
+	wire_put_storage_class(w, &v->class);
+	wire_put_extent_layout(w, &v->layout);
+	wire_put_list_u64(w, &v->checksums);
+	wire_put_list_u64(w, &v->exclude);
+}
+
+void wire_put_option_bytes16(struct eggs_writer *w, const struct wire_option_bytes16 *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		eggs_put_fixed(w, v->value, 16);
+}
+
+void wire_put_list_option_bytes16(struct eggs_writer *w, const struct wire_list_option_bytes16 *v)
+{
+	eggs_put_int(w, v->count);
+	for (u32 i = 0; i < v->count; i++)
+		wire_put_option_bytes16(w, &v->items[i]);
+}
+
+void wire_put_u64_and_list_option_bytes16(struct eggs_writer *w, const struct wire_u64_and_list_option_bytes16 *v)
+{
+	eggs_put_int(w, v->first);
+	wire_put_list_option_bytes16(w, &v->second);
+}
+
+void wire_put_option_u64_and_list_option_bytes16(struct eggs_writer *w, const struct wire_option_u64_and_list_option_bytes16 *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_u64_and_list_option_bytes16(w, &v->value);
+}
+
+void wire_put_add_extent(struct eggs_writer *w, const struct wire_add_extent *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->offset);
+	wire_put_new_extent(w, &v->extent);
+	wire_put_option_u64_and_list_option_bytes16(w, &v->certify);
+}
+
+void wire_put_list_u8(struct eggs_writer *w, const struct wire_list_u8 *v)
+{
+	eggs_put_int(w, v->count);
+	for (u32 i = 0; i < v->count; i++)
+		eggs_put_u8(w, v->items[i]);
+}
+
+void wire_put_replace_blocks(struct eggs_writer *w, const struct wire_replace_blocks *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->offset);
+	wire_put_list_u8(w, &v->indexes);
+	wire_put_list_u64(w, &v->exclude);
+}
+
+void wire_put_certify_extent(struct eggs_writer *w, const struct wire_certify_extent *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->offset);
+	wire_put_list_option_bytes16(w, &v->proofs);
+}
+
+void wire_put_extent_proofs(struct eggs_writer *w, const struct wire_extent_proofs *v)
+{
+	eggs_put_int(w, v->offset);
+	wire_put_list_option_bytes16(w, &v->proofs);
+}
+
+void wire_put_list_extent_proofs(struct eggs_writer *w, const struct wire_list_extent_proofs *v)
+{
+	eggs_put_int(w, v->count);
+	for (u32 i = 0; i < v->count; i++)
+		wire_put_extent_proofs(w, &v->items[i]);
+}
+
+void wire_put_last_content(struct eggs_writer *w, const struct wire_last_content *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_last_content_is_inlined:
+		eggs_put_bytes(w, v->inlined);
+		break;
+	case wire_last_content_is_proofs:
+		wire_put_list_extent_proofs(w, &v->proofs);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_replace(struct eggs_writer *w, const struct wire_replace *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_replace_is_never:
+		break;
+	case wire_replace_is_files:
+		break;
+	case wire_replace_is_exchange:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_publish_target_name(struct eggs_writer *w, const struct wire_publish_target_name *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+	wire_put_replace(w, &v->replace);
+}
+
+void wire_put_publish_target_version(struct eggs_writer *w, const struct wire_publish_target_version *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+	eggs_put_int(w, v->of);
+}
+
+void wire_put_publish_target_content(struct eggs_writer *w, const struct wire_publish_target_content *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+	eggs_put_int(w, v->of);
+}
+
+void wire_put_publish_target(struct eggs_writer *w, const struct wire_publish_target *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_publish_target_is_name:
+		wire_put_publish_target_name(w, &v->name);
+		break;
+	case wire_publish_target_is_version:
+		wire_put_publish_target_version(w, &v->version);
+		break;
+	case wire_publish_target_is_content:
+		wire_put_publish_target_content(w, &v->content);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_option_s64(struct eggs_writer *w, const struct wire_option_s64 *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		eggs_put_signed(w, v->value);
+}
+
+void wire_put_new_attributes(struct eggs_writer *w, const struct wire_new_attributes *v)
+{
+	eggs_put_int(w, v->mode);
+	eggs_put_int(w, v->uid);
+	eggs_put_int(w, v->gid);
+	wire_put_option_s64(w, &v->mtime);
+	wire_put_option_s64(w, &v->atime);
+}
+
+void wire_put_publish(struct eggs_writer *w, const struct wire_publish *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	wire_put_last_content(w, &v->content);
+	wire_put_publish_target(w, &v->target);
+	wire_put_new_attributes(w, &v->attributes);
+	wire_put_option_s64(w, &v->ctime);
+}
+
+void wire_put_create_file(struct eggs_writer *w, const struct wire_create_file *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+	wire_put_replace(w, &v->replace);
+	wire_put_new_attributes(w, &v->attributes);
+	eggs_put_bytes(w, v->content);
+}
+
+void wire_put_create_symlink(struct eggs_writer *w, const struct wire_create_symlink *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+	eggs_put_bytes(w, v->target);
+	wire_put_new_attributes(w, &v->attributes);
+}
+
+void wire_put_keep_alive(struct eggs_writer *w, const struct wire_keep_alive *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+}
+
+void wire_put_scrap_transient(struct eggs_writer *w, const struct wire_scrap_transient *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+}
+
+void wire_put_unlink_file(struct eggs_writer *w, const struct wire_unlink_file *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+	wire_put_option_u64(w, &v->expected);
+}
+
+void wire_put_add_name(struct eggs_writer *w, const struct wire_add_name *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->source);
+	eggs_put_bytes(w, v->name);
+	eggs_put_int(w, v->file);
+	wire_put_option_u64(w, &v->over);
+}
+
+void wire_put_rename_dentry(struct eggs_writer *w, const struct wire_rename_dentry *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->source);
+	eggs_put_bytes(w, v->target);
+	wire_put_replace(w, &v->replace);
+}
+
+void wire_put_option_u32(struct eggs_writer *w, const struct wire_option_u32 *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		eggs_put_int(w, v->value);
+}
+
+void wire_put_new_time(struct eggs_writer *w, const struct wire_new_time *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_new_time_is_now:
+		break;
+	case wire_new_time_is_at:
+		eggs_put_signed(w, v->at);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_option_new_time(struct eggs_writer *w, const struct wire_option_new_time *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_new_time(w, &v->value);
+}
+
+void wire_put_attribute_change(struct eggs_writer *w, const struct wire_attribute_change *v)
+{
+	wire_put_option_u32(w, &v->mode);
+	wire_put_option_u32(w, &v->uid);
+	wire_put_option_u32(w, &v->gid);
+	wire_put_option_new_time(w, &v->mtime);
+	wire_put_option_new_time(w, &v->atime);
+}
+
+void wire_put_set_attributes(struct eggs_writer *w, const struct wire_set_attributes *v)
+{
+	eggs_put_int(w, v->inode);
+	wire_put_attribute_change(w, &v->change);
+}
+
+void wire_put_reserve_files(struct eggs_writer *w, const struct wire_reserve_files *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_u8(w, v->count);
+}
+
+void wire_put_reserve_name(struct eggs_writer *w, const struct wire_reserve_name *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+}
+
+void wire_put_xattr_mode(struct eggs_writer *w, const struct wire_xattr_mode *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_xattr_mode_is_set:
+		break;
+	case wire_xattr_mode_is_create:
+		break;
+	case wire_xattr_mode_is_replace:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_set_xattr(struct eggs_writer *w, const struct wire_set_xattr *v)
+{
+	eggs_put_int(w, v->inode);
+	eggs_put_bytes(w, v->name);
+	eggs_put_bytes(w, v->value);
+	wire_put_xattr_mode(w, &v->mode);
+}
+
+void wire_put_remove_xattr(struct eggs_writer *w, const struct wire_remove_xattr *v)
+{
+	eggs_put_int(w, v->inode);
+	eggs_put_bytes(w, v->name);
+}
+
+void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_shard_change_is_add_inline:
+		wire_put_add_inline(w, &v->add_inline);
+		break;
+	case wire_shard_change_is_add_hole:
+		wire_put_add_hole(w, &v->add_hole);
+		break;
+	case wire_shard_change_is_add_extent:
+		wire_put_add_extent(w, &v->add_extent);
+		break;
+	case wire_shard_change_is_replace_blocks:
+		wire_put_replace_blocks(w, &v->replace_blocks);
+		break;
+	case wire_shard_change_is_certify_extent:
+		wire_put_certify_extent(w, &v->certify_extent);
+		break;
+	case wire_shard_change_is_publish:
+		wire_put_publish(w, &v->publish);
+		break;
+	case wire_shard_change_is_create_file:
+		wire_put_create_file(w, &v->create_file);
+		break;
+	case wire_shard_change_is_symlink:
+		wire_put_create_symlink(w, &v->symlink);
+		break;
+	case wire_shard_change_is_keep_alive:
+		wire_put_keep_alive(w, &v->keep_alive);
+		break;
+	case wire_shard_change_is_scrap:
+		wire_put_scrap_transient(w, &v->scrap);
+		break;
+	case wire_shard_change_is_unlink:
+		wire_put_unlink_file(w, &v->unlink);
+		break;
+	case wire_shard_change_is_add_name:
+		wire_put_add_name(w, &v->add_name);
+		break;
+	case wire_shard_change_is_rename:
+		wire_put_rename_dentry(w, &v->rename);
+		break;
+	case wire_shard_change_is_set_attributes:
+		wire_put_set_attributes(w, &v->set_attributes);
+		break;
+	case wire_shard_change_is_reserve:
+		wire_put_reserve_files(w, &v->reserve);
+		break;
+	case wire_shard_change_is_reserve_name:
+		wire_put_reserve_name(w, &v->reserve_name);
+		break;
+	case wire_shard_change_is_set_xattr:
+		wire_put_set_xattr(w, &v->set_xattr);
+		break;
+	case wire_shard_change_is_remove_xattr:
+		wire_put_remove_xattr(w, &v->remove_xattr);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_cdc_request_run(struct eggs_writer *w, const struct wire_cdc_request_run *v)
+{
+	wire_put_request_id(w, &v->id);
+}
+
+void wire_put_cdc_request(struct eggs_writer *w, const struct wire_cdc_request *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_cdc_request_is_run:
+		wire_put_cdc_request_run(w, &v->run);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+}
+
+void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct wire_cdc_operation_make_directory *v)
+{
+	wire_put_entry_name(w, &v->entry);
+	wire_put_new_attributes(w, &v->attributes);
+}
+
+void wire_put_cdc_operation_remove_directory(struct eggs_writer *w, const struct wire_cdc_operation_remove_directory *v)
+{
+	wire_put_entry_name(w, &v->entry);
+}
+
+void wire_put_cdc_operation_rename(struct eggs_writer *w, const struct wire_cdc_operation_rename *v)
+{
+	wire_put_entry_name(w, &v->source);
+	wire_put_entry_name(w, &v->target);
+	wire_put_replace(w, &v->replace);
+}
+
+void wire_put_cdc_operation_link(struct eggs_writer *w, const struct wire_cdc_operation_link *v)
+{
+	eggs_put_int(w, v->file);
+	wire_put_entry_name(w, &v->source);
+	wire_put_entry_name(w, &v->target);
+}
+
+void wire_put_cdc_operation(struct eggs_writer *w, const struct wire_cdc_operation *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_cdc_operation_is_make_directory:
+		wire_put_cdc_operation_make_directory(w, &v->make_directory);
+		break;
+	case wire_cdc_operation_is_remove_directory:
+		wire_put_cdc_operation_remove_directory(w, &v->remove_directory);
+		break;
+	case wire_cdc_operation_is_rename:
+		wire_put_cdc_operation_rename(w, &v->rename);
+		break;
+	case wire_cdc_operation_is_link:
+		wire_put_cdc_operation_link(w, &v->link);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_get_challenge(struct eggs_reader *r, struct wire_challenge *v)
+{
+	v->version = eggs_get_u8(r);
+	v->nonce = eggs_get_fixed(r, 16);
+	v->proof = eggs_get_fixed(r, 32);
+}
+
+void wire_get_node_info(struct eggs_reader *r, struct wire_node_info *v)
+{
+	v->node = eggs_get_int(r, 64);
+	v->address = eggs_get_bytes(r);
+	v->last_seen = eggs_get_int(r, 64);
+	v->started = eggs_get_int(r, 64);
+}
+
+void wire_get_list_node_info(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_node_info item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_node_info(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_storage_class(struct eggs_reader *r, struct wire_storage_class *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_storage_class_is_hdd:
+		break;
+	case wire_storage_class_is_flash:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_service_state(struct eggs_reader *r, struct wire_service_state *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_service_state_is_active:
+		break;
+	case wire_service_state_is_no_read:
+		break;
+	case wire_service_state_is_no_write:
+		break;
+	case wire_service_state_is_stale:
+		break;
+	case wire_service_state_is_decommissioned:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_block_service_info(struct eggs_reader *r, struct wire_block_service_info *v)
+{
+	v->service = eggs_get_int(r, 64);
+	v->node = eggs_get_int(r, 64);
+	v->domain = eggs_get_int(r, 32);
+	wire_get_storage_class(r, &v->class);
+	wire_get_service_state(r, &v->state);
+	v->capacity_bytes = eggs_get_int(r, 64);
+	v->available_bytes = eggs_get_int(r, 64);
+	v->used_bytes = eggs_get_int(r, 64);
+	v->blocks = eggs_get_int(r, 64);
+	v->last_seen = eggs_get_int(r, 64);
+}
+
+void wire_get_list_block_service_info(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_block_service_info item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_block_service_info(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_list_u64(struct eggs_reader *r, struct eggs_list *v)
+{
+	u64 item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		item = eggs_get_int(r, 64);
+	v->items.end = r->at;
+}
+
+void wire_get_option_u64(struct eggs_reader *r, struct wire_option_u64 *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		v->value = eggs_get_int(r, 64);
+}
+
+void wire_get_group_info(struct eggs_reader *r, struct wire_group_info *v)
+{
+	wire_get_list_u64(r, &v->replicas);
+	wire_get_option_u64(r, &v->leader);
+}
+
+void wire_get_list_group_info(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_group_info item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_group_info(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_quota_limits(struct eggs_reader *r, struct wire_quota_limits *v)
+{
+	wire_get_option_u64(r, &v->bytes_max);
+	wire_get_option_u64(r, &v->files_max);
+}
+
+void wire_get_quota(struct eggs_reader *r, struct wire_quota *v)
+{
+	v->dir = eggs_get_int(r, 64);
+	wire_get_quota_limits(r, &v->limits);
+}
+
+void wire_get_list_quota(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_quota item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_quota(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_cluster_map(struct eggs_reader *r, struct wire_cluster_map *v)
+{
+	v->epoch = eggs_get_int(r, 64);
+	v->time = eggs_get_int(r, 64);
+	wire_get_list_node_info(r, &v->nodes);
+	wire_get_list_block_service_info(r, &v->services);
+	wire_get_list_group_info(r, &v->groups);
+	wire_get_list_quota(r, &v->quotas);
+	v->level = eggs_get_int(r, 32);
+}
+
+void wire_get_registry_reply(struct eggs_reader *r, struct wire_registry_reply *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_registry_reply_is_map:
+		wire_get_cluster_map(r, &v->map);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_block_reply_written(struct eggs_reader *r, struct wire_block_reply_written *v)
+{
+	v->proof = eggs_get_fixed(r, 16);
+}
+
+void wire_get_block_reply_pages(struct eggs_reader *r, struct wire_block_reply_pages *v)
+{
+	wire_get_list_u64(r, &v->checksums);
+}
+
+void wire_get_block_reply(struct eggs_reader *r, struct wire_block_reply *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_block_reply_is_written:
+		wire_get_block_reply_written(r, &v->written);
+		break;
+	case wire_block_reply_is_pages:
+		wire_get_block_reply_pages(r, &v->pages);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_attributes(struct eggs_reader *r, struct wire_attributes *v)
+{
+	v->inode = eggs_get_int(r, 64);
+	v->size = eggs_get_int(r, 64);
+	v->physical_bytes = eggs_get_int(r, 64);
+	v->links = eggs_get_int(r, 32);
+	v->mode = eggs_get_int(r, 32);
+	v->uid = eggs_get_int(r, 32);
+	v->gid = eggs_get_int(r, 32);
+	v->mtime = eggs_get_signed(r);
+	v->ctime = eggs_get_signed(r);
+	v->atime = eggs_get_signed(r);
+	v->created = eggs_get_signed(r);
+}
+
+void wire_get_option_attributes(struct eggs_reader *r, struct wire_option_attributes *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		wire_get_attributes(r, &v->value);
+}
+
+void wire_get_dentry(struct eggs_reader *r, struct wire_dentry *v)
+{
+	v->inode = eggs_get_int(r, 64);
+	v->created = eggs_get_int(r, 64);
+	wire_get_option_attributes(r, &v->attributes);
+}
+
+void wire_get_list_entry(struct eggs_reader *r, struct wire_list_entry *v)
+{
+	v->hash = eggs_get_int(r, 64);
+	v->name = eggs_get_bytes(r);
+	wire_get_dentry(r, &v->dentry);
+}
+
+void wire_get_list_list_entry(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_list_entry item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_list_entry(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_shard_reply_listing(struct eggs_reader *r, struct wire_shard_reply_listing *v)
+{
+	wire_get_list_list_entry(r, &v->entries);
+	v->more = eggs_get_bool(r);
+}
+
+void wire_get_scheme(struct eggs_reader *r, struct wire_scheme *v)
+{
+	v->data = eggs_get_u8(r);
+	v->parity = eggs_get_u8(r);
+}
+
+void wire_get_extent_layout(struct eggs_reader *r, struct wire_extent_layout *v)
+{
+	wire_get_scheme(r, &v->scheme);
+	v->stripes = eggs_get_int(r, 32);
+	v->cell_bytes = eggs_get_int(r, 32);
+}
+
+void wire_get_block_state(struct eggs_reader *r, struct wire_block_state *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_block_state_is_pending:
+		break;
+	case wire_block_state_is_stored:
+		break;
+	case wire_block_state_is_missing:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_extent_block(struct eggs_reader *r, struct wire_extent_block *v)
+{
+	v->block = eggs_get_int(r, 64);
+	v->service = eggs_get_int(r, 64);
+	v->checksum = eggs_get_int(r, 64);
+	wire_get_block_state(r, &v->state);
+}
+
+void wire_get_list_extent_block(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_extent_block item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_extent_block(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_extent_body_blocks(struct eggs_reader *r, struct wire_extent_body_blocks *v)
+{
+	wire_get_storage_class(r, &v->class);
+	wire_get_extent_layout(r, &v->layout);
+	wire_get_list_extent_block(r, &v->blocks);
+}
+
+void wire_get_extent_body(struct eggs_reader *r, struct wire_extent_body *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_extent_body_is_inlined:
+		v->inlined = eggs_get_bytes(r);
+		break;
+	case wire_extent_body_is_hole:
+		break;
+	case wire_extent_body_is_blocks:
+		wire_get_extent_body_blocks(r, &v->blocks);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_extent(struct eggs_reader *r, struct wire_extent *v)
+{
+	v->offset = eggs_get_int(r, 64);
+	v->size = eggs_get_int(r, 64);
+	wire_get_extent_body(r, &v->body);
+}
+
+void wire_get_list_extent(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_extent item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_extent(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_shard_reply_extents(struct eggs_reader *r, struct wire_shard_reply_extents *v)
+{
+	wire_get_list_extent(r, &v->extents);
+	v->more = eggs_get_bool(r);
+}
+
+void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		v->value = eggs_get_int(r, 32);
+}
+
+void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_snapshot_policy *v)
+{
+	wire_get_option_u64(r, &v->keep_ms);
+	wire_get_option_u32(r, &v->keep_versions);
+}
+
+void wire_get_extent_row(struct eggs_reader *r, struct wire_extent_row *v)
+{
+	v->extent_bytes_max = eggs_get_int(r, 64);
+	wire_get_scheme(r, &v->scheme);
+}
+
+void wire_get_list_extent_row(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_extent_row item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_extent_row(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_extent_policy(struct eggs_reader *r, struct wire_extent_policy *v)
+{
+	wire_get_list_extent_row(r, &v->rows);
+}
+
+void wire_get_class_policy(struct eggs_reader *r, struct wire_class_policy *v)
+{
+	v->flash_bytes_max = eggs_get_int(r, 64);
+}
+
+void wire_get_stripe_policy(struct eggs_reader *r, struct wire_stripe_policy *v)
+{
+	v->stripe_bytes = eggs_get_int(r, 32);
+}
+
+void wire_get_inline_policy(struct eggs_reader *r, struct wire_inline_policy *v)
+{
+	v->inline_bytes_max = eggs_get_int(r, 32);
+}
+
+void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_policy_is_snapshot:
+		wire_get_snapshot_policy(r, &v->snapshot);
+		break;
+	case wire_policy_is_extent:
+		wire_get_extent_policy(r, &v->extent);
+		break;
+	case wire_policy_is_class:
+		wire_get_class_policy(r, &v->class);
+		break;
+	case wire_policy_is_stripe:
+		wire_get_stripe_policy(r, &v->stripe);
+		break;
+	case wire_policy_is_inlined:
+		wire_get_inline_policy(r, &v->inlined);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_list_policy(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_policy item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_policy(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *v)
+{
+	wire_get_attributes(r, &v->attributes);
+	v->parent = eggs_get_int(r, 64);
+	wire_get_list_policy(r, &v->policies);
+	v->removed = eggs_get_bool(r);
+	v->snapshots = eggs_get_int(r, 64);
+}
+
+void wire_get_block_facts(struct eggs_reader *r, struct wire_block_facts *v)
+{
+	v->service = eggs_get_int(r, 64);
+	v->block = eggs_get_int(r, 64);
+	v->size = eggs_get_int(r, 64);
+	v->checksum = eggs_get_int(r, 64);
+}
+
+void wire_get_placed_block(struct eggs_reader *r, struct wire_placed_block *v)
+{
+	v->index = eggs_get_u8(r);
+	wire_get_block_facts(r, &v->facts);
+	v->expiry = eggs_get_int(r, 64);
+	v->certificate = eggs_get_fixed(r, 16);
+}
+
+void wire_get_list_placed_block(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_placed_block item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_placed_block(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_new_dentry(struct eggs_reader *r, struct wire_new_dentry *v)
+{
+	v->inode = eggs_get_int(r, 64);
+	v->created = eggs_get_int(r, 64);
+}
+
+void wire_get_u64_and_u64(struct eggs_reader *r, struct wire_u64_and_u64 *v)
+{
+	v->first = eggs_get_int(r, 64);
+	v->second = eggs_get_int(r, 64);
+}
+
+void wire_get_list_u64_and_u64(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_u64_and_u64 item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_u64_and_u64(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_xattr(struct eggs_reader *r, struct wire_xattr *v)
+{
+	v->name = eggs_get_bytes(r);
+	v->value = eggs_get_bytes(r);
+}
+
+void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v)
+{
+	struct wire_xattr item __maybe_unused;
+
+	v->count = eggs_get_count(r);
+	v->items = *r;
+	for (u32 i = 0; i < v->count && !r->bad; i++)
+		wire_get_xattr(r, &item);
+	v->items.end = r->at;
+}
+
+void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_shard_reply_is_done:
+		break;
+	case wire_shard_reply_is_dentry:
+		wire_get_dentry(r, &v->dentry);
+		break;
+	case wire_shard_reply_is_attributes:
+		wire_get_attributes(r, &v->attributes);
+		break;
+	case wire_shard_reply_is_listing:
+		wire_get_shard_reply_listing(r, &v->listing);
+		break;
+	case wire_shard_reply_is_target:
+		v->target = eggs_get_bytes(r);
+		break;
+	case wire_shard_reply_is_extents:
+		wire_get_shard_reply_extents(r, &v->extents);
+		break;
+	case wire_shard_reply_is_directory:
+		wire_get_directory_info(r, &v->directory);
+		break;
+	case wire_shard_reply_is_placed:
+		wire_get_list_placed_block(r, &v->placed);
+		break;
+	case wire_shard_reply_is_linked:
+		wire_get_new_dentry(r, &v->linked);
+		break;
+	case wire_shard_reply_is_reserved:
+		wire_get_list_u64_and_u64(r, &v->reserved);
+		break;
+	case wire_shard_reply_is_xattr:
+		v->xattr = eggs_get_bytes(r);
+		break;
+	case wire_shard_reply_is_xattrs:
+		wire_get_list_xattr(r, &v->xattrs);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_cdc_reply(struct eggs_reader *r, struct wire_cdc_reply *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_cdc_reply_is_done:
+		break;
+	case wire_cdc_reply_is_made:
+		v->made = eggs_get_int(r, 64);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_call_error_not_leader(struct eggs_reader *r, struct wire_call_error_not_leader *v)
+{
+	wire_get_option_u64(r, &v->leader);
+}
+
+void wire_get_call_error(struct eggs_reader *r, struct wire_call_error *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_call_error_is_not_leader:
+		wire_get_call_error_not_leader(r, &v->not_leader);
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+int wire_refusal_errno(u32 refusal)
+{
+	switch (refusal) {
+	case wire_refusal_is_not_found:
+		return 2;
+	case wire_refusal_is_exists:
+		return 17;
+	case wire_refusal_is_not_directory:
+		return 20;
+	case wire_refusal_is_is_directory:
+		return 21;
+	case wire_refusal_is_not_empty:
+		return 39;
+	case wire_refusal_is_wrong_shard:
+		return 71;
+	case wire_refusal_is_bad_cookie:
+		return 1;
+	case wire_refusal_is_not_transient:
+		return 30;
+	case wire_refusal_is_expired:
+		return 116;
+	case wire_refusal_is_bad_extent:
+		return 5;
+	case wire_refusal_is_bad_proof:
+		return 5;
+	case wire_refusal_is_not_certified:
+		return 5;
+	case wire_refusal_is_no_space:
+		return 28;
+	case wire_refusal_is_locked:
+		return 16;
+	case wire_refusal_is_needs_coordinator:
+		return 71;
+	case wire_refusal_is_loop:
+		return 22;
+	case wire_refusal_is_forbidden:
+		return 1;
+	case wire_refusal_is_invalid:
+		return 22;
+	case wire_refusal_is_unsupported:
+		return 95;
+	case wire_refusal_is_bad_policy:
+		return 22;
+	case wire_refusal_is_changed:
+		return 116;
+	case wire_refusal_is_no_snapshot:
+		return 2;
+	case wire_refusal_is_no_attribute:
+		return 61;
+	case wire_refusal_is_attributes_full:
+		return 28;
+	case wire_refusal_is_metadata_full:
+		return 28;
+	case wire_refusal_is_cross_directory:
+		return 18;
+	case wire_refusal_is_too_many_links:
+		return 31;
+	case wire_refusal_is_quota_exceeded:
+		return 122;
+	case wire_refusal_is_denied:
+		return 13;
+	default:
+		return EIO;
+	}
+}
