@@ -74,6 +74,11 @@ enum {
 	wire_registry_request_is_issue_identity = 22,
 	wire_registry_request_is_revoke_identity = 23,
 	wire_registry_request_is_renew_identity = 24,
+	wire_registry_request_is_settings = 25,
+	wire_registry_request_is_change_setting = 26,
+	wire_registry_request_is_work = 27,
+	wire_registry_request_is_report_work = 28,
+	wire_registry_request_is_rate_share = 29,
 };
 
 struct wire_registry_request {
@@ -846,6 +851,9 @@ enum {
 	wire_registry_reply_is_identities = 10,
 	wire_registry_reply_is_issued = 11,
 	wire_registry_reply_is_renewed = 12,
+	wire_registry_reply_is_settings = 13,
+	wire_registry_reply_is_work = 14,
+	wire_registry_reply_is_rate_share = 15,
 };
 
 struct wire_registry_reply {

@@ -34,6 +34,13 @@ pub struct Args {
     /// MB per second that making blocks again may read and write over the network; 0 for no limit
     #[arg(long, default_value_t = 500)]
     pub heal_mb_per_s: u64,
+    /// MB per second that moving blocks to emptier disks may read and write; 0 for no balancing
+    #[arg(long, default_value_t = 50)]
+    pub balance_mb_per_s: u64,
+    /// Seconds between rounds of balancing. Moved blocks must be erased meanwhile, which takes up to
+    /// six minutes
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
+    pub balance_every_s: u64,
     /// Milliseconds between questions to block services for damage that readers met
     #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
     pub report_interval_ms: u64,

@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 
 use crate::heal_limits::HealSlots;
 use crate::healer::{HealCluster, extents, files};
-use crate::planning::{LostServices, next_batch};
+use crate::planning::{LostServices, RepairShare, next_batch};
 
 /// Intervals until the next attempt if all blocks wait for space or for other blocks.
 const REST_INTERVALS: u32 = 8;
@@ -91,7 +91,7 @@ impl AddAssign for HealStats {
     }
 }
 
-/// Heals lost blocks of this collector's shards. A disk is lost after it was silent for `patience`.
+/// Heals lost blocks of this collector's files. A disk is lost after it was silent for `patience`.
 pub async fn pass(healer: &impl HealCluster, patience: Duration) -> HealStats {
     let mut stats = HealStats::default();
     let map = match healer.current_map().await {
@@ -104,9 +104,11 @@ pub async fn pass(healer: &impl HealCluster, patience: Duration) -> HealStats {
     let pass = HealPass {
         healer,
         lost: LostServices::of(&map, patience),
+        share: healer.repair_share(),
         slots: HealSlots::default(),
         stats: RefCell::new(stats),
         blocks_max: Cell::new(PASS_BLOCKS_MIN),
+        files_left: Cell::new(0),
         knows_all_endangered: Cell::new(true),
     };
     pass.run().await;
@@ -133,10 +135,13 @@ enum HealScope {
 struct HealPass<'a, H> {
     healer: &'a H,
     lost: LostServices,
+    share: RepairShare,
     slots: HealSlots,
     stats: RefCell<HealStats>,
     /// The pass ends after so many healed blocks.
     blocks_max: Cell<u64>,
+    /// Entries in the lists of lost disks that the pass has not looked at.
+    files_left: Cell<u64>,
     /// Whether all files on several lost disks fitted into memory.
     knows_all_endangered: Cell<bool>,
 }
@@ -155,6 +160,8 @@ struct LostFiles {
 impl<H: HealCluster> HealPass<'_, H> {
     async fn run(&self) {
         let found = self.find().await;
+        let listed = self.files_left.get();
+        self.healer.note_files_left(listed);
         let files = self.stats.borrow().files;
         let blocks_max = (files / PASS_SHARE).clamp(PASS_BLOCKS_MIN, PASS_BLOCKS_MAX);
         self.blocks_max.set(blocks_max);
@@ -180,7 +187,11 @@ impl<H: HealCluster> HealPass<'_, H> {
             .await;
         }
         let is_over = self.is_over();
-        self.stats.borrow_mut().unfinished = is_over;
+        let mut stats = self.stats.borrow_mut();
+        stats.unfinished = is_over;
+        let stuck = stats.waiting + stats.failures;
+        self.healer
+            .note_files_left(listed.min(self.files_left.get() + stuck));
     }
 
     fn is_over(&self) -> bool {
@@ -194,8 +205,7 @@ impl<H: HealCluster> HealPass<'_, H> {
     /// Asks all shards which files are on lost disks.
     async fn find(&self) -> LostFiles {
         let mut all = LostFiles::default();
-        let mine = ShardId::all().filter(|shard| self.healer.is_mine(*shard));
-        let mut answers = stream::iter(mine)
+        let mut answers = stream::iter(self.share.shards())
             .map(|shard| async move { (shard, self.find_in_shard(shard).await) })
             .buffer_unordered(SHARDS_PARALLEL);
         while let Some((shard, answer)) = answers.next().await {
@@ -229,25 +239,23 @@ impl<H: HealCluster> HealPass<'_, H> {
     ) -> Result<(BTreeMap<InodeId, u32>, Vec<BlockServiceId>), ClientError> {
         let mut found: BTreeMap<InodeId, u32> = BTreeMap::new();
         let mut services = Vec::new();
-        for service in &self.lost.gone {
+        for service in self.lost.gone.iter().chain(&self.lost.leaving) {
             let mut after = None;
             loop {
-                let (page, more) = self.page(shard, *service, after).await?;
-                if page.is_empty() {
-                    break;
+                let (page, next) = self.page(shard, *service, after).await?;
+                self.files_left.update(|left| left + page.len() as u64);
+                if self.lost.gone.contains(service) {
+                    services.extend(page.first().map(|_| *service));
+                    for file in &page {
+                        *found.entry(*file).or_default() += 1;
+                    }
                 }
-                if after.is_none() {
-                    services.push(*service);
-                }
-                after = page.last().copied();
-                for file in page {
-                    *found.entry(file).or_default() += 1;
-                }
+                after = next;
                 if found.len() > FILES_MAX {
                     self.knows_all_endangered.set(false);
                     break;
                 }
-                if !more {
+                if after.is_none() {
                     break;
                 }
             }
@@ -255,18 +263,22 @@ impl<H: HealCluster> HealPass<'_, H> {
         Ok((found, services))
     }
 
+    /// Returns the files of this collector in one page of a list, and where the list goes on.
     async fn page(
         &self,
         shard: ShardId,
         service: BlockServiceId,
         after: Option<InodeId>,
-    ) -> Result<(Vec<InodeId>, bool), ClientError> {
+    ) -> Result<(Vec<InodeId>, Option<InodeId>), ClientError> {
         let query = ShardQuery::FilesOnService {
             service,
             after,
             limit: LIST_ENTRIES_MAX,
         };
-        files(self.healer, shard, query).await
+        let (mut page, more) = files(self.healer, shard, query).await?;
+        let next = page.last().copied().filter(|_| more);
+        page.retain(|file| self.share.contains(*file));
+        Ok((page, next))
     }
 
     /// Heals extents while `search` finds them.
@@ -294,16 +306,22 @@ impl<H: HealCluster> HealPass<'_, H> {
     ) {
         let mut after = None;
         while !self.is_over() {
-            let (page, more) = match self.page(shard, service, after).await {
+            let (page, next) = match self.page(shard, service, after).await {
                 Ok(page) => page,
                 Err(error) => return self.fail(&error),
             };
-            for file in &page {
-                self.search_file(*file, HealScope::First(service), found)
-                    .await;
-            }
-            after = page.last().copied();
-            if !more || page.is_empty() {
+            // A large file is on few disks, so several files take turns.
+            stream::iter(page.into_iter().take_while(|_| !self.is_over()))
+                .for_each_concurrent(FILES_PARALLEL, async |file| {
+                    self.search_file(file, HealScope::First(service), found)
+                        .await;
+                    self.files_left.update(|left| left.saturating_sub(1));
+                    // Its extents are still being healed.
+                    self.healer.note_files_left(self.files_left.get().max(1));
+                })
+                .await;
+            after = next;
+            if after.is_none() {
                 return;
             }
         }

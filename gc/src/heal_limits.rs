@@ -1,13 +1,11 @@
-//! Limits how much healing asks of each disk, of the network and of its own memory.
+//! Limits how much healing asks of each disk and of its own memory.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use eggs_proto::{BlockServiceId, Extent, ExtentBody};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::Instant;
 
 use crate::planning::blocks_of;
 
@@ -68,46 +66,6 @@ fn memory_mib(extent: &Extent, lost: &[u8]) -> u32 {
     u32::try_from(mib).unwrap_or(u32::MAX).min(MEMORY_MIB)
 }
 
-/// Spreads the traffic of healing over time.
-#[derive(Debug, Default)]
-pub(crate) struct TrafficLimit {
-    /// Bytes per second, read and written; 0 for no limit.
-    pub(crate) bytes_per_second: u64,
-    /// When the bytes so far have had their time.
-    free_at: Cell<Option<Instant>>,
-}
-
-impl TrafficLimit {
-    pub(crate) fn new(bytes_per_second: u64) -> Self {
-        Self {
-            bytes_per_second,
-            ..Self::default()
-        }
-    }
-
-    /// Waits until the blocks at `indexes` of an extent may be rebuilt.
-    pub(crate) async fn wait(&self, extent: &Extent, indexes: &[u8]) {
-        let ExtentBody::Blocks { layout, .. } = &extent.body else {
-            return;
-        };
-        let blocks = u64::from(layout.scheme.data) + indexes.len() as u64;
-        if let Some(begin) = self.reserve(layout.block_bytes() * blocks, Instant::now()) {
-            tokio::time::sleep_until(begin).await;
-        }
-    }
-
-    /// Returns when a transfer may begin, if there is a limit.
-    fn reserve(&self, bytes: u64, now: Instant) -> Option<Instant> {
-        if self.bytes_per_second == 0 {
-            return None;
-        }
-        let begin = self.free_at.get().map_or(now, |free_at| free_at.max(now));
-        let takes = Duration::from_secs_f64(bytes as f64 / self.bytes_per_second as f64);
-        self.free_at.set(Some(begin + takes));
-        Some(begin)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use eggs_proto::{
@@ -148,21 +106,5 @@ mod tests {
         assert!(take(&other).is_some(), "the lost block needs no slot");
         held.pop();
         assert!(take(&busy).is_some());
-    }
-
-    #[test]
-    fn traffic_has_its_rate() {
-        let now = Instant::now();
-        assert_eq!(TrafficLimit::new(0).reserve(1 << 40, now), None);
-        let limit = TrafficLimit::new(1000);
-        let second = Duration::from_secs(1);
-        assert_eq!(limit.reserve(2000, now), Some(now));
-        assert_eq!(limit.reserve(1000, now), Some(now + 2 * second));
-        let later = now + 9 * second;
-        assert_eq!(
-            limit.reserve(1, later),
-            Some(later),
-            "idle time is not saved"
-        );
     }
 }

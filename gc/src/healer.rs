@@ -11,8 +11,8 @@ use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{BlockServiceId, ClusterMap, Extent, ExtentBlock, InodeId, NodeId, ShardId};
 
-use crate::heal_limits::TrafficLimit;
-use crate::planning::is_shard_of;
+use crate::control::WorkControl;
+use crate::planning::{HealTraffic, RepairShare, is_shard_of};
 
 /// Timeout of a request, long enough to read and write whole blocks.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,8 +43,8 @@ pub trait HealCluster {
     /// The cluster map with current times, which tell how long a disk has been silent.
     fn current_map(&self) -> impl Future<Output = Result<Arc<ClusterMap>, ClientError>>;
 
-    /// Returns true if this collector works on a shard.
-    fn is_mine(&self, shard: ShardId) -> bool;
+    /// The files whose lost blocks this collector rebuilds.
+    fn repair_share(&self) -> RepairShare;
 
     /// Rebuilds blocks of an extent; see [`Client::heal_extent`].
     fn heal(
@@ -53,10 +53,16 @@ pub trait HealCluster {
         extent: &Extent,
         indexes: &[u8],
     ) -> impl Future<Output = Result<Healed, ClientError>>;
+
+    /// Learns how many files still have blocks to heal. A file counts once for each lost disk.
+    fn note_files_left(&self, _files: u64) {}
 }
 
 /// The interface of scrubbing to the cluster. It also heals what it finds.
 pub(crate) trait ScrubCluster: HealCluster {
+    /// Returns true if this collector works on a shard.
+    fn is_mine(&self, shard: ShardId) -> bool;
+
     /// Lets the block service read and verify a block.
     fn check(&self, block: &ExtentBlock, bytes: u64) -> impl Future<Output = BlockCondition>;
 
@@ -68,24 +74,24 @@ pub(crate) trait ScrubCluster: HealCluster {
 }
 
 /// The real cluster.
-pub(crate) struct RemoteHealCluster {
+pub(crate) struct RemoteHealCluster<'a> {
     client: Client,
     /// This collector.
     node: NodeId,
-    traffic: TrafficLimit,
+    work: &'a WorkControl,
 }
 
-impl RemoteHealCluster {
-    pub fn new(client: &Client, node: NodeId, traffic: TrafficLimit) -> Self {
+impl<'a> RemoteHealCluster<'a> {
+    pub fn new(client: &Client, node: NodeId, work: &'a WorkControl) -> Self {
         Self {
             client: client.with_timeout(TIMEOUT),
             node,
-            traffic,
+            work,
         }
     }
 }
 
-impl HealCluster for RemoteHealCluster {
+impl HealCluster for RemoteHealCluster<'_> {
     async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
         self.client.shard_query(shard, query).await
     }
@@ -98,8 +104,8 @@ impl HealCluster for RemoteHealCluster {
         self.client.reload_map().await
     }
 
-    fn is_mine(&self, shard: ShardId) -> bool {
-        is_shard_of(&self.client.map(), self.node, shard)
+    fn repair_share(&self) -> RepairShare {
+        RepairShare::of(&self.client.map(), self.node)
     }
 
     async fn heal(
@@ -108,12 +114,23 @@ impl HealCluster for RemoteHealCluster {
         extent: &Extent,
         indexes: &[u8],
     ) -> Result<Healed, ClientError> {
-        self.traffic.wait(extent, indexes).await;
-        self.client.heal_extent(file, extent, indexes).await
+        let traffic = HealTraffic::of(extent, indexes.len());
+        self.work.limit.take(traffic.charged).await;
+        let healed = self.client.heal_extent(file, extent, indexes).await?;
+        self.work.count(traffic.bytes);
+        Ok(healed)
+    }
+
+    fn note_files_left(&self, files: u64) {
+        self.work.left.set(files);
     }
 }
 
-impl ScrubCluster for RemoteHealCluster {
+impl ScrubCluster for RemoteHealCluster<'_> {
+    fn is_mine(&self, shard: ShardId) -> bool {
+        is_shard_of(&self.client.map(), self.node, shard)
+    }
+
     async fn check(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
         let service = block.service;
         let request = BlockRequest::Check {

@@ -6,17 +6,15 @@ use std::time::Duration;
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::{BlockServiceId, BlockState, ExtentBlock, InodeId, ServiceState};
 
+use crate::control::WorkControl;
 use crate::heal::{self, HealStats};
 use crate::pass::PassMemory;
 use crate::planning::RecentAttempts;
 use crate::reported::{self, ReportStats};
-use crate::scrub::{PositionFile, ScrubPosition, ScrubRate, ScrubStats, scrub_page};
+use crate::scrub::{PositionFile, ScrubPosition, ScrubStats, scrub_page};
 use crate::testing::{ROOT, TestCluster};
 
 const PATIENCE: Duration = Duration::from_secs(600);
-const FAST: ScrubRate = ScrubRate {
-    bytes_per_second: u64::MAX,
-};
 
 fn run<T>(future: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -32,7 +30,13 @@ fn heal(cluster: &TestCluster) -> HealStats {
 fn scrub(cluster: &TestCluster) -> ScrubStats {
     let (mut position, mut stats) = (ScrubPosition::default(), ScrubStats::default());
     while !position.is_end() {
-        position = run(scrub_page(cluster, position, FAST, &mut stats)).unwrap();
+        position = run(scrub_page(
+            cluster,
+            position,
+            &WorkControl::new(0),
+            &mut stats,
+        ))
+        .unwrap();
     }
     stats
 }

@@ -8,7 +8,8 @@
 //! 3. Erase garbage at the block services, and pass the proofs to the shard.
 //!
 //! Background loops heal blocks that are missing or on lost disks ([`heal`]), heal damage that
-//! clients reported ([`reported`]), and verify every block from time to time ([`scrub`]).
+//! clients reported ([`reported`]), and verify every block from time to time ([`scrub`]). Another
+//! one evens out the disks ([`balance`]). Operators pause and throttle them all ([`control`]).
 //!
 //! **Invariant:** every request may be repeated. So the collector can be killed at any point.
 //!
@@ -21,7 +22,9 @@
 
 mod args;
 mod background;
+mod balance;
 mod cluster;
+mod control;
 mod directories;
 mod garbage;
 mod heal;

@@ -1,6 +1,7 @@
 //! Metrics of the garbage collector.
 
 use eggs_obs::metric_table;
+use eggs_proto::work::{WorkKind, WorkProgress};
 
 use crate::heal::HealStats;
 use crate::reported::ReportStats;
@@ -37,16 +38,30 @@ metric_table! {
         reported: Counter = "eggs_gc_reported_blocks_total",
             "Blocks that readers reported and that were found damaged";
         damaged: Counter = "eggs_gc_damaged_blocks_total", "Blocks found damaged";
+        rate: GaugeBy = "eggs_gc_work_bytes_per_second", "Rate of background work, by its kind";
+        time_left: GaugeBy = "eggs_gc_work_left_seconds",
+            "Estimated time until the work ends, by its kind; 0 if idle or unknown";
+        pub(crate) paused: GaugeBy = "eggs_gc_work_paused", "1 while the work is paused, by its kind";
         pub(crate) scrub_finished: Gauge = "eggs_gc_last_scrub_timestamp_seconds",
             "When everything had been verified the last time, seconds since 1970";
     }
 }
 
 impl GcMetrics {
+    /// Notes the progress of one kind of work.
+    pub fn progressed(&self, kind: WorkKind, progress: &WorkProgress) {
+        let label = [("work", kind.name())];
+        self.rate
+            .get_or_create(&label)
+            .set(gauge(progress.bytes_per_second));
+        self.time_left
+            .get_or_create(&label)
+            .set(gauge(progress.seconds_left.unwrap_or(0)));
+    }
+
     /// Adds the statistics of a healing pass.
     pub fn healed(&self, stats: &HealStats) {
         self.count_healed(stats);
-        let gauge = |count| i64::try_from(count).unwrap_or(i64::MAX);
         self.files_to_heal.set(gauge(stats.files));
         self.unhealed.set(gauge(stats.waiting));
         self.beyond.set(gauge(stats.beyond));
@@ -81,8 +96,11 @@ impl GcMetrics {
         self.blocks.inc_by(stats.blocks);
         self.bytes.inc_by(stats.bytes);
         self.failures.inc_by(stats.failures);
-        let gauge = |count| i64::try_from(count).unwrap_or(i64::MAX);
         self.blocks_left.set(gauge(stats.blocks_left));
         self.waiting.set(gauge(stats.waiting));
     }
+}
+
+fn gauge(count: u64) -> i64 {
+    i64::try_from(count).unwrap_or(i64::MAX)
 }

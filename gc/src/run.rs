@@ -7,12 +7,14 @@ use eggs_client::{Client, ClientConfig, ClientError};
 use eggs_cluster::{AnnounceEnd, ClusterClient, Condition, Member, announce};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
+use eggs_proto::work::WorkKind;
 use eggs_rpc::{ClientLimits, Credentials, PeerRole};
 use tokio_util::sync::CancellationToken;
 
 use crate::Args;
-use crate::background::{heal_loop, heal_reported_loop, scrub_loop};
+use crate::background::{balance_loop, heal_loop, heal_reported_loop, scrub_loop};
 use crate::cluster::RemoteCluster;
+use crate::control::{WorkControl, WorkControls};
 use crate::metrics::GcMetrics;
 use crate::pass::{self, PassMemory, PassResult};
 use crate::planning::PassSchedule;
@@ -60,11 +62,15 @@ async fn run(args: Args) -> anyhow::Result<()> {
         let client = connect(config).await?;
         health.set_ready();
         let remote = RemoteCluster::new(&client, node);
+        let all = WorkControls::new(&args);
+        let [repair, balance, scrub, collect] = WorkKind::ALL.map(|kind| all.of(kind));
         tokio::join!(
-            collect_loop(&remote, pace, &table),
-            heal_loop(&client, &args, &table),
-            heal_reported_loop(&client, &args, &table),
-            scrub_loop(&client, &args, &table),
+            all.report_loop(&client, node, &table),
+            collect.run(async || collect_loop(&remote, pace, collect, &table).await),
+            repair.run(async || heal_loop(&client, &args, repair, &table).await),
+            repair.run(async || heal_reported_loop(&client, &args, repair, &table).await),
+            balance.run(async || balance_loop(&client, &args, &all).await),
+            scrub.run(async || scrub_loop(&client, &args, scrub, &table).await),
         );
         Ok(())
     };
@@ -113,12 +119,19 @@ async fn connect(config: ClientConfig) -> anyhow::Result<Client> {
     }
 }
 
-async fn collect_loop(cluster: &RemoteCluster, pace: PassSchedule, metrics: &GcMetrics) {
+async fn collect_loop(
+    cluster: &RemoteCluster,
+    pace: PassSchedule,
+    work: &WorkControl,
+    metrics: &GcMetrics,
+) {
     let mut memory = PassMemory::default();
     let mut complained = false;
     loop {
         let PassResult { stats, facts } = pass::run(cluster, &mut memory).await;
         metrics.count(&stats);
+        work.count(stats.bytes);
+        work.left.set(stats.blocks_left);
         metrics.pass_seconds.observe(facts.took.as_secs_f64());
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         metrics

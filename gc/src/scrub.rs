@@ -2,13 +2,13 @@
 //! ones. It checks one block at a time at a limited rate, and continues after a restart.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use eggs_client::ClientError;
-use eggs_proto::shard::ShardQuery;
+use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{BlockState, Extent, ExtentBody, InodeId, SHARD_COUNT, ShardId};
 use serde::{Deserialize, Serialize};
 
+use crate::control::WorkControl;
 use crate::heal::{HealStats, heal_blocks};
 use crate::healer::{BlockCondition, ScrubCluster, extents, files};
 
@@ -16,20 +16,6 @@ use crate::healer::{BlockCondition, ScrubCluster, extents, files};
 const PAGE: u32 = 64;
 /// Bytes that each file adds to those of its blocks, so that the rate also limits small files.
 const FILE_BYTES: u64 = 4096;
-
-/// The rate limit of the scrub.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ScrubRate {
-    /// Bytes of blocks per second; 0 disables the scrub.
-    pub bytes_per_second: u64,
-}
-
-impl ScrubRate {
-    /// The shortest time for this many bytes.
-    fn time_for(self, bytes: u64) -> Duration {
-        Duration::from_secs_f64(bytes as f64 / self.bytes_per_second.max(1) as f64)
-    }
-}
 
 /// Statistics of a part of the scrub.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,11 +75,26 @@ impl PositionFile {
     }
 }
 
+/// Estimates the bytes that this collector has to verify from a position on.
+pub(crate) async fn bytes_from(healer: &impl ScrubCluster, position: ScrubPosition) -> u64 {
+    let mut bytes = 0;
+    for shard in ShardId::all()
+        .skip(position.shard)
+        .filter(|shard| healer.is_mine(*shard))
+    {
+        match healer.query(shard, ShardQuery::Usage).await {
+            Ok(ShardReply::Usage(usage)) => bytes += usage.physical_bytes,
+            Ok(_) | Err(_) => break,
+        }
+    }
+    bytes
+}
+
 /// Scrubs a page of files and returns the next position.
 pub(crate) async fn scrub_page(
     healer: &impl ScrubCluster,
     position: ScrubPosition,
-    rate: ScrubRate,
+    work: &WorkControl,
     stats: &mut ScrubStats,
 ) -> Result<ScrubPosition, ClientError> {
     let Some(shard) = u8::try_from(position.shard).ok().map(ShardId) else {
@@ -108,8 +109,8 @@ pub(crate) async fn scrub_page(
     };
     let (page, more) = files(healer, shard, query).await?;
     for file in &page {
-        scrub_file(healer, *file, rate, stats).await?;
-        tokio::time::sleep(rate.time_for(FILE_BYTES)).await;
+        scrub_file(healer, *file, work, stats).await?;
+        work.limit.take(FILE_BYTES).await;
     }
     Ok(match page.last() {
         Some(last) if more => ScrubPosition {
@@ -123,14 +124,14 @@ pub(crate) async fn scrub_page(
 async fn scrub_file(
     healer: &impl ScrubCluster,
     file: InodeId,
-    rate: ScrubRate,
+    work: &WorkControl,
     stats: &mut ScrubStats,
 ) -> Result<(), ClientError> {
     let mut offset = 0;
     loop {
         let (page, more) = extents(healer, file, offset).await?;
         for extent in &page {
-            let damaged = scrub_extent(healer, extent, rate, stats).await;
+            let damaged = scrub_extent(healer, extent, work, stats).await;
             if damaged.is_empty() {
                 continue;
             }
@@ -149,7 +150,7 @@ async fn scrub_file(
 async fn scrub_extent(
     healer: &impl ScrubCluster,
     extent: &Extent,
-    rate: ScrubRate,
+    work: &WorkControl,
     stats: &mut ScrubStats,
 ) -> Vec<u8> {
     let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
@@ -172,7 +173,8 @@ async fn scrub_extent(
         }
         stats.blocks += 1;
         stats.bytes += bytes;
-        tokio::time::sleep(rate.time_for(bytes)).await;
+        work.advance(bytes);
+        work.transfer(bytes).await;
     }
     stats.damaged += damaged.len() as u64;
     damaged

@@ -27,7 +27,7 @@ use eggs_shard::{PrepareContext, QueryContext, ShardMachine, finish, prepare, qu
 
 use crate::cluster::{Cluster, Erasure};
 use crate::healer::{BlockCondition, HealCluster, ScrubCluster};
-use crate::planning::is_shard_of;
+use crate::planning::{RepairShare, is_shard_of};
 
 pub const ROOT: InodeId = InodeId::ROOT;
 const SERVICES: u64 = 8;
@@ -562,8 +562,8 @@ impl HealCluster for TestCluster {
         Ok(self.map())
     }
 
-    fn is_mine(&self, shard: ShardId) -> bool {
-        Cluster::is_mine(self, shard)
+    fn repair_share(&self) -> RepairShare {
+        RepairShare::of(&self.map.borrow(), self.node.get())
     }
 
     async fn heal(
@@ -600,6 +600,10 @@ impl HealCluster for TestCluster {
 }
 
 impl ScrubCluster for TestCluster {
+    fn is_mine(&self, shard: ShardId) -> bool {
+        Cluster::is_mine(self, shard)
+    }
+
     async fn check(&self, block: &ExtentBlock, _bytes: u64) -> BlockCondition {
         let is_rotten = self.rotten.borrow().contains(&block.block);
         match (self.down.borrow().contains(&block.service), is_rotten) {

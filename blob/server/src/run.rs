@@ -71,7 +71,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     );
     let registry = ClusterClient::new(rpc, args.registry);
     let cluster = registry.clone();
-    service.admit_restricted(move |identity| cluster.admit(identity));
+    service.admit_restricted(move |identity| (cluster.admit(identity), cluster.limits(identity)));
     let (cluster, stopped) = (registry.clone(), stop.clone());
     tokio::spawn(async move { cluster.keep_fresh(stopped).await });
     let reported = disks.clone();

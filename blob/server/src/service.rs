@@ -9,6 +9,7 @@ use eggs_cluster::ExpiringMap;
 use eggs_cluster::access::{AuditLog, needs};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::hello::PeerRole;
+use eggs_proto::settings::RateLimits;
 use eggs_proto::{
     AdmissionVerdict, BlockId, BlockServiceId, CallError, CallResult, Checksum, ClientIdentity,
     MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
@@ -63,7 +64,7 @@ pub struct BlockService {
     pub(crate) audit: AuditLog,
 }
 
-type AdmissionRule = Box<dyn Fn(&ClientIdentity) -> AdmissionVerdict + Send + Sync>;
+type AdmissionRule = Box<dyn Fn(&ClientIdentity) -> (AdmissionVerdict, RateLimits) + Send + Sync>;
 
 /// A reply and its pages.
 pub(crate) type BlockResponse = (BlockReply, Bulk);
@@ -97,10 +98,11 @@ impl BlockService {
         }
     }
 
-    /// Lets restricted clients connect from now on, if `rule` accepts them.
+    /// Lets restricted clients connect from now on, if `rule` accepts them. It also gives their
+    /// limits.
     pub fn admit_restricted(
         &self,
-        rule: impl Fn(&ClientIdentity) -> AdmissionVerdict + Send + Sync + 'static,
+        rule: impl Fn(&ClientIdentity) -> (AdmissionVerdict, RateLimits) + Send + Sync + 'static,
     ) {
         let _ = self.admission.set(Box::new(rule)); // the first one stays
     }
@@ -391,7 +393,12 @@ impl Handler for BlockService {
 
     fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
         let rule = self.admission.get();
-        rule.map_or(AdmissionVerdict::NotReady, |rule| rule(identity))
+        rule.map_or(AdmissionVerdict::NotReady, |rule| rule(identity).0)
+    }
+
+    fn limits(&self, identity: &ClientIdentity) -> RateLimits {
+        let rule = self.admission.get();
+        rule.map(|rule| rule(identity).1).unwrap_or_default()
     }
 }
 

@@ -1,5 +1,6 @@
 //! The command line.
 
+mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +17,7 @@ use crate::format::policy::{ExtentRows, PolicyName, parse_keep, parse_rows};
 use crate::format::size::{parse_count, parse_size};
 use crate::format::time::{PointInTime, parse_when};
 use crate::meta::MetaVerb;
+pub use settings::{AuditVerb, GcVerb, LimitArguments};
 
 /// Works with the files of an EggsFS cluster.
 ///
@@ -89,6 +91,12 @@ impl Args {
         } = &self.verb
         {
             return cluster_secret_file.as_deref();
+        }
+        if let CliVerb::Gc(verb) = &self.verb {
+            return verb.cluster_secret_file();
+        }
+        if let CliVerb::Audit(verb) = &self.verb {
+            return verb.cluster_secret_file();
         }
         if let CliVerb::Identity(verb) = &self.verb {
             return Some(verb.cluster_secret_file());
@@ -196,6 +204,17 @@ pub enum CliVerb {
         /// The new path; a directory, or a path that ends with `/`, to put it there under its own
         /// name.
         path: OsString,
+    },
+    /// Bring a copy of a directory up to date, like `put -r` and `get -r`. Files with the same size
+    /// and time stay.
+    Sync {
+        /// Also remove what the source lacks.
+        #[arg(long)]
+        delete: bool,
+        /// A local directory, or `eggsfs:PATH`.
+        source: OsString,
+        /// `eggsfs:PATH`, or a local directory.
+        target: OsString,
     },
     /// Copy a file out of the cluster, replacing what is there.
     Get {
@@ -392,9 +411,12 @@ pub enum CliVerb {
     /// Show disks, set their state, empty them.
     #[command(subcommand)]
     Disk(DiskVerb),
-    /// Show what the garbage collectors do.
+    /// Show, pause and throttle the background work of the garbage collectors.
     #[command(subcommand)]
     Gc(GcVerb),
+    /// Log every change below some directories, with the client that made it.
+    #[command(subcommand)]
+    Audit(AuditVerb),
     /// Show the cluster's health, processes and disks; exit code 4 unless it is healthy.
     Status,
     /// Follow an upgrade of the servers, and finish it.
@@ -462,13 +484,6 @@ pub enum UpgradeVerb {
         #[arg(long, env = "EGGS_CLUSTER_SECRET_FILE", value_name = "FILE")]
         cluster_secret_file: PathBuf,
     },
-}
-
-/// What to ask about the garbage collectors.
-#[derive(Clone, Copy, Debug, Subcommand)]
-pub enum GcVerb {
-    /// Count files with lost blocks, and measure for five seconds how fast they are healed.
-    Status,
 }
 
 /// What to do with extended attributes.
@@ -630,6 +645,8 @@ pub enum IdentityVerb {
         #[arg(long, env = "EGGS_CLUSTER_SECRET_FILE", value_name = "FILE")]
         cluster_secret_file: PathBuf,
     },
+    /// Limit the requests and the bandwidth of an identity. Its clients share the limits.
+    Limit(LimitArguments),
     /// Refuse all credentials that the identity has so far, and close its connections.
     Revoke {
         /// The identity.
@@ -643,6 +660,7 @@ pub enum IdentityVerb {
 impl IdentityVerb {
     pub(crate) fn cluster_secret_file(&self) -> &Path {
         match self {
+            Self::Limit(arguments) => &arguments.secret.cluster_secret_file,
             Self::Issue {
                 cluster_secret_file,
                 ..

@@ -98,6 +98,9 @@ impl Client {
             config,
         });
         inner.cluster.refresh(connect_timeout).await?;
+        if inner.config.credentials.identity().is_some() {
+            inner.cluster.keep_to_limits().await;
+        }
         Ok(Self { inner, timeout })
     }
 

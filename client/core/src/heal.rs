@@ -11,7 +11,7 @@ mod extent_healing;
 
 use bytes::Bytes;
 use eggs_proto::shard::PlacedBlock;
-use eggs_proto::{Extent, InodeId, MacTag};
+use eggs_proto::{BlockServiceId, EXCLUDE_MAX, Extent, InodeId, MacTag};
 use futures::future::join_all;
 
 use crate::client::Client;
@@ -38,8 +38,21 @@ impl Client {
         extent: &Extent,
         indexes: &[u8],
     ) -> Result<Healed, ClientError> {
+        self.move_blocks(file, extent, indexes, &[]).await
+    }
+
+    /// Like [`Client::heal_extent`], but places no block on the services in `avoid`. Of a long list,
+    /// only the first ones count: see [`EXCLUDE_MAX`].
+    pub async fn move_blocks(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+        avoid: &[BlockServiceId],
+    ) -> Result<Healed, ClientError> {
         let shard = file.shard();
-        let exclude = self.inner.service_health.avoided().failed;
+        let mut exclude = self.inner.service_health.avoided().failed;
+        exclude.extend(avoid.iter().take(EXCLUDE_MAX.saturating_sub(exclude.len())));
         let Some(mut healing) = ExtentHealing::new(file, extent, indexes, exclude) else {
             return Ok(Healed::default());
         };

@@ -86,7 +86,8 @@
 //! **Invariant:** the client returns only bytes that match their page checksum, or that it decoded
 //! from pages that do.
 //!
-//! **Invariant:** no call waits longer than the client's time-out.
+//! **Invariant:** no call waits longer than the client's time-out, besides the time that the rate
+//! limits of its identity cost.
 //!
 //! **Invariant:** the client repeats a change under the same request id until it knows the answer.
 //! So the change happens at most once.
@@ -134,3 +135,7 @@ pub use read::{FileReader, RebuiltBlock, Sought};
 pub use read_from::{NotAReplica, ReadFrom};
 pub use size::parse_size;
 pub use write::{FileWriter, Linked, Publication};
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct ReadmeExample;

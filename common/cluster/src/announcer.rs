@@ -100,9 +100,7 @@ impl Announcer {
 
     fn heartbeat(&mut self) -> AnnounceAction {
         self.heartbeats = self.heartbeats.wrapping_add(1);
-        let with_latencies = self
-            .heartbeats
-            .is_multiple_of(HEARTBEATS_PER_LATENCY_REPORT);
+        let with_latencies = self.heartbeats % HEARTBEATS_PER_LATENCY_REPORT == 0;
         AnnounceAction::Heartbeat(if with_latencies {
             HeartbeatExtra::Latencies
         } else {

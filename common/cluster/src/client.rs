@@ -1,16 +1,18 @@
 //! The handle with which a process asks the groups of a cluster.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use arc_swap::ArcSwapOption;
+use arc_swap::{ArcSwap, ArcSwapOption};
+use eggs_proto::settings::ClusterSettings;
 use eggs_proto::{NodeId, RequestId};
 use eggs_rpc::Client;
 use tokio::runtime::Handle;
 
 use crate::identities::IdentityList;
 use crate::map::{KeyFetching, MapCache};
+use crate::pacing::ClientPace;
 use crate::replica_health::ReplicaHealth;
 use crate::routing::{self, LeaderCache};
 
@@ -29,10 +31,13 @@ pub(crate) struct ClientState {
     pub(crate) map: MapCache,
     /// `None` until a server has fetched it.
     pub(crate) identities: ArcSwapOption<IdentityList>,
+    pub(crate) settings: ArcSwap<ClusterSettings>,
+    /// Only of a restricted client.
+    pub(crate) pace: OnceLock<ClientPace>,
     pub(crate) leaders: LeaderCache,
     pub(crate) replica_health: ReplicaHealth,
     pub(crate) runtime: Handle,
-    client: u64,
+    pub(crate) client: u64,
     sequence: AtomicU64,
 }
 
@@ -56,6 +61,8 @@ impl ClusterClient {
                 registry,
                 map: MapCache::new(keys),
                 identities: ArcSwapOption::empty(),
+                settings: ArcSwap::default(),
+                pace: OnceLock::new(),
                 leaders: LeaderCache::new(),
                 replica_health: ReplicaHealth::default(),
                 runtime: Handle::current(),

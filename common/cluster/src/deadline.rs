@@ -6,7 +6,7 @@ use rand::RngExt as _;
 use tokio::time::Instant;
 
 /// The time at which an operation must end.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline(Instant);
 
 impl Deadline {

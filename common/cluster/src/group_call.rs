@@ -95,9 +95,10 @@ impl ClusterClient {
     async fn call_until_decided<T: DeserializeOwned>(
         &self,
         call: &GroupCall,
-        deadline: Deadline,
+        mut deadline: Deadline,
     ) -> Result<T, GroupError> {
         if call.group != GroupId::REGISTRY {
+            deadline = self.pace_request(deadline).await;
             self.touch();
         }
         let mut route = ReplicaOrder::new(match call.replica {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::registry::RegistryRequest;
+use eggs_proto::settings::RateLimits;
 use eggs_proto::{AdmissionVerdict, ClientIdentity, Epoch, IssuedIdentity};
 
 use crate::{ClusterClient, GroupError};
@@ -44,18 +45,24 @@ impl ClusterClient {
         verdict.unwrap_or(AdmissionVerdict::NotReady)
     }
 
+    /// The limits of an identity, as old as the answer of [`ClusterClient::admit`].
+    pub fn limits(&self, identity: &ClientIdentity) -> RateLimits {
+        self.with_settings(|settings| settings.limits_of(&identity.name))
+    }
+
     /// Fetches all client identities; for servers only.
     pub async fn identities(&self, timeout: Duration) -> Result<Vec<IssuedIdentity>, GroupError> {
         self.registry(&RegistryRequest::Identities, timeout).await
     }
 
-    /// Fetches the list if the cluster map has changed since the last time.
+    /// Fetches the list, and the settings, if the cluster map has changed since the last time.
     pub(crate) async fn refresh_identities(&self, timeout: Duration) -> Result<(), GroupError> {
         let epoch = self.map().epoch;
         let known = self.state.identities.load();
         if known.as_ref().is_some_and(|known| known.epoch == epoch) {
             return Ok(());
         }
+        self.refresh_settings(timeout).await?;
         let all = self.identities(timeout).await?;
         let list = IdentityList::new(epoch, all);
         self.state.identities.store(Some(Arc::new(list)));

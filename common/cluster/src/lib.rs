@@ -34,6 +34,7 @@ mod expiring_map;
 mod group_call;
 mod identities;
 mod map;
+mod pacing;
 mod parents;
 mod program;
 mod quota;
@@ -43,6 +44,7 @@ mod replica_move;
 mod report;
 mod routing;
 mod schemes;
+mod settings;
 mod shard_query;
 mod space;
 

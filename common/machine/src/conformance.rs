@@ -27,7 +27,7 @@ pub fn check_store(store: &mut dyn Store, tables: [Table; 2]) {
 }
 
 fn check_all(
-    store: &dyn StoreRead,
+    store: &(impl StoreRead + ?Sized),
     tables: [Table; 2],
     keys: &[&[u8]],
     expected: &BTreeMap<(Table, Vec<u8>), Vec<u8>>,
@@ -62,7 +62,7 @@ fn check_all(
 
 /// Reads keys in any order, including missing and repeated ones.
 fn check_many(
-    store: &dyn StoreRead,
+    store: &(impl StoreRead + ?Sized),
     table: Table,
     keys: &[&[u8]],
     expected: &BTreeMap<(Table, Vec<u8>), Vec<u8>>,
@@ -81,7 +81,7 @@ fn check_many(
 }
 
 fn check_range(
-    store: &dyn StoreRead,
+    store: &(impl StoreRead + ?Sized),
     expected: &BTreeMap<(Table, Vec<u8>), Vec<u8>>,
     scan: Scan<'_>,
 ) {

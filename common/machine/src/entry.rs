@@ -89,10 +89,10 @@ struct EntryInProgress<'a> {
 
 impl EntryInProgress<'_> {
     fn command(&mut self, command: &Command) -> Result<Vec<u8>, Fault> {
-        if let Some(id) = command.header.request
-            && let Some(reply) = self.replies.recall(&self.view, id)?
-        {
-            return Ok(reply);
+        if let Some(id) = command.header.request {
+            if let Some(reply) = self.replies.recall(&self.view, id)? {
+                return Ok(reply);
+            }
         }
         let now = self.clock.advance(command.header.now);
         self.view.savepoint();

@@ -39,7 +39,7 @@ kinds! {
     RegistryRequest:
     Map Keys RegisterNode Heartbeat SetServiceState Health Claim Members Retire Space Pace Disks Succeed
     Confirm Schemes MetricsAddress RootSchemes SetQuota Program Upgrade RaiseLevel Identities
-    IssueIdentity RevokeIdentity RenewIdentity
+    IssueIdentity RevokeIdentity RenewIdentity Settings ChangeSetting Work ReportWork RateShare
 }
 
 kinds! {

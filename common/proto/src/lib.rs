@@ -31,10 +31,12 @@ mod policy;
 mod quota;
 mod refusal;
 mod scheme;
+pub mod settings;
 pub mod sign_in;
 mod time;
 mod trace;
 pub mod upgrade;
+pub mod work;
 mod xattr;
 
 pub use attributes::{

@@ -19,7 +19,7 @@ pub(crate) const GROUP_PAGES: usize = 8;
 /// Bytes that the four lanes of a page process per step.
 const STRIPE_BYTES: usize = 32;
 const LANE_BYTES: usize = 8;
-const _: () = assert!(PAGE_BYTES.is_multiple_of(STRIPE_BYTES));
+const _: () = assert!(PAGE_BYTES % STRIPE_BYTES == 0);
 
 const PRIME_1: u64 = 0x9e37_79b1_85eb_ca87;
 const PRIME_2: u64 = 0xc2b2_ae3d_27d4_eb4f;
@@ -32,25 +32,25 @@ type Lanes = [u64; 4];
 /// XXH64 of at most [`GROUP_PAGES`] whole pages. The seed depends on the page number. Missing pages
 /// get 0.
 pub(crate) fn of_group(pages: &[u8], seed: impl Fn(usize) -> u64) -> [u64; GROUP_PAGES] {
-    let (pages, rest) = pages.as_chunks::<PAGE_BYTES>();
-    debug_assert!(rest.is_empty() && pages.len() <= GROUP_PAGES);
+    let count = pages.len() / PAGE_BYTES;
+    debug_assert!(pages.len() % PAGE_BYTES == 0 && count <= GROUP_PAGES);
+    let page = |at: usize| pages.get(at * PAGE_BYTES..)?.first_chunk::<PAGE_BYTES>();
     #[cfg(target_arch = "x86_64")]
-    if let [_, .., last] = pages
-        && is_fast()
-    {
+    if let Some(second) = page(1).filter(|_| is_fast()) {
         // Missing pages cost no extra time.
-        let group = std::array::from_fn(|at| pages.get(at).unwrap_or(last));
-        let seeds = std::array::from_fn(&seed);
-        let mut sums = fast(group, seeds);
-        sums[pages.len()..].fill(0);
+        let group = std::array::from_fn(|at| page(at).unwrap_or(second));
+        let mut sums = fast(group, std::array::from_fn(&seed));
+        sums[count..].fill(0);
         return sums;
     }
-    std::array::from_fn(|at| pages.get(at).map_or(0, |page| xxh64(page, seed(at))))
+    std::array::from_fn(|at| page(at).map_or(0, |page| xxh64(page, seed(at))))
 }
 
 #[cfg(target_arch = "x86_64")]
 fn is_fast() -> bool {
-    is_x86_feature_detected!("avx512f")
+    // Older compilers have no AVX-512.
+    rustversion::cfg!(since(1.89))
+        && is_x86_feature_detected!("avx512f")
         && is_x86_feature_detected!("avx512dq")
         && is_x86_feature_detected!("avx512vl")
 }
@@ -59,8 +59,8 @@ fn is_fast() -> bool {
 #[cfg(target_arch = "x86_64")]
 #[allow(unsafe_code)]
 fn fast(pages: [&Page; GROUP_PAGES], seeds: [u64; GROUP_PAGES]) -> [u64; GROUP_PAGES] {
-    #[target_feature(enable = "avx512f,avx512dq,avx512vl")]
-    fn with_wide_vectors(
+    #[rustversion::attr(since(1.89), target_feature(enable = "avx512f,avx512dq,avx512vl"))]
+    unsafe fn with_wide_vectors(
         pages: [&Page; GROUP_PAGES],
         seeds: [u64; GROUP_PAGES],
     ) -> [u64; GROUP_PAGES] {

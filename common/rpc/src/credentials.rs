@@ -125,12 +125,13 @@ impl Credentials {
     /// The file of a client may also contain the credential of an identity.
     pub fn from_file(path: &Path, role: PeerRole) -> Result<Self, CredentialsError> {
         let text = read_private(path)?;
-        if role == PeerRole::Client
-            && let Some(found) = IdentityCredential::from_text(&text)
-        {
-            let path = path.to_owned();
-            let credential = found.map_err(|source| CredentialsError::Identity { path, source })?;
-            return Ok(Self::restricted(credential));
+        if role == PeerRole::Client {
+            if let Some(found) = IdentityCredential::from_text(&text) {
+                let path = path.to_owned();
+                let credential =
+                    found.map_err(|source| CredentialsError::Identity { path, source })?;
+                return Ok(Self::restricted(credential));
+            }
         }
         let secret = secret_of(path, &text)?;
         Ok(match role {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_proto::hello::PeerRole;
+use eggs_proto::settings::RateLimits;
 use eggs_proto::{AdmissionVerdict, ClientIdentity, MessageKind};
 use tokio::time::Instant;
 
@@ -74,6 +75,11 @@ pub trait Handler: Send + Sync + 'static {
     /// itself. The default refuses all.
     fn admit(&self, _identity: &ClientIdentity) -> AdmissionVerdict {
         AdmissionVerdict::Unsupported
+    }
+
+    /// The limits of a restricted client. The server asks again every second. The default is none.
+    fn limits(&self, _identity: &ClientIdentity) -> RateLimits {
+        RateLimits::default()
     }
 
     /// Returns true if requests are short. The server then polls them on the reader task and spawns

@@ -113,12 +113,8 @@ fn hex(bytes: &[u8]) -> String {
 
 fn bytes(hex: &str) -> Option<Vec<u8>> {
     let digits: Option<Vec<u32>> = hex.chars().map(|digit| digit.to_digit(16)).collect();
-    let pairs = digits?;
-    let (pairs, []) = pairs.as_chunks::<2>() else {
-        return None;
-    };
-    let byte = |pair: &[u32; 2]| u8::try_from(pair[0] * 16 + pair[1]).ok();
-    pairs.iter().map(byte).collect()
+    let byte = |pair: &[u32]| u8::try_from(pair[0] * 16 + pair.get(1)?).ok();
+    digits?.chunks(2).map(byte).collect()
 }
 
 #[cfg(test)]

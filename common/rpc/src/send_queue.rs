@@ -107,9 +107,10 @@ impl SendQueue {
             {
                 let mut state = self.lock();
                 let mut bytes = 0;
-                while bytes < BATCH_BYTES
-                    && let Some(frame) = state.frames.pop_front()
-                {
+                while bytes < BATCH_BYTES {
+                    let Some(frame) = state.frames.pop_front() else {
+                        break;
+                    };
                     bytes += frame.len();
                     into.push(frame);
                 }

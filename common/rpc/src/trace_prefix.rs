@@ -51,7 +51,7 @@ impl TracePrefix {
         }
     }
 
-    pub(crate) const fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             Self::Absent => 0,
             Self::Id(_) | Self::WantsSteps(_) => TraceId::BYTES,

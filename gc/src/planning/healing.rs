@@ -99,6 +99,31 @@ fn whereabouts(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = BlockSer
         .map(|(_, block)| block.whereabouts())
 }
 
+/// The network traffic of healing one extent.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct HealTraffic {
+    /// Bytes to read and write, if the blocks have to be decoded.
+    pub bytes: u64,
+    /// What counts against the limit. Extents that lost several blocks, or all their redundancy, may
+    /// use four times the limit.
+    pub charged: u64,
+}
+
+impl HealTraffic {
+    /// The traffic for so many lost blocks.
+    pub fn of(extent: &Extent, lost: usize) -> Self {
+        let ExtentBody::Blocks { layout, .. } = &extent.body else {
+            return Self::default();
+        };
+        let bytes = layout.block_bytes() * (u64::from(layout.scheme.data) + lost as u64);
+        let is_endangered = lost >= usize::from(layout.scheme.parity).min(2);
+        Self {
+            bytes,
+            charged: if is_endangered { bytes / 4 } else { bytes },
+        }
+    }
+}
+
 /// The blocks of an extent; none if the extent is inline or a hole.
 pub fn blocks_of(extent: &Extent) -> &[ExtentBlock] {
     match &extent.body {
@@ -130,12 +155,13 @@ pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
             && info.available_bytes >= layout.block_bytes()
             && !occupied.contains(&info.domain)
     };
-    let free: BTreeSet<FailureDomainId> = map
-        .services
-        .iter()
-        .filter(takes)
-        .map(|info| info.domain)
-        .collect();
+    let mut free = BTreeSet::new();
+    for info in map.services.iter().filter(takes) {
+        free.insert(info.domain);
+        if free.len() == 2 * HEAL_BLOCKS_MAX {
+            break; // enough for any batch, and a large cluster has a million disks
+        }
+    }
     let in_memory = BATCH_BYTES_MAX / layout.block_bytes().max(1);
     let in_memory = usize::try_from(in_memory).unwrap_or(usize::MAX).max(1);
     let most = free.len().min(in_memory).min(HEAL_BLOCKS_MAX);

@@ -8,20 +8,64 @@
 //!
 //! [rendezvous hashing]: https://en.wikipedia.org/wiki/Rendezvous_hashing
 
-use eggs_proto::{Checksum, ClusterMap, NodeId, ProcessRole, ShardId};
+use std::ops::Range;
+
+use eggs_proto::{Checksum, ClusterMap, InodeId, NodeId, ProcessRole, ShardId};
 
 /// A collector has stopped if the registry has not heard from it for so many milliseconds.
 const SILENT_MS_MAX: u64 = 15_000;
 
 /// Returns true if this collector works on a shard.
 pub fn is_shard_of(map: &ClusterMap, collector: NodeId, shard: ShardId) -> bool {
-    let running = map.nodes.iter().filter(|info| {
-        info.node.role() == ProcessRole::Gc && map.time.ms_since(info.last_seen) < SILENT_MS_MAX
-    });
-    let chosen = running
-        .map(|info| info.node)
-        .max_by_key(|node| (weight(*node, shard), *node));
+    let chosen = running(map).max_by_key(|node| (weight(*node, shard), *node));
     chosen.is_none_or(|chosen| chosen == collector)
+}
+
+fn running(map: &ClusterMap) -> impl Iterator<Item = NodeId> {
+    let heard = map
+        .nodes
+        .iter()
+        .filter(|info| map.time.ms_since(info.last_seen) < SILENT_MS_MAX);
+    heard
+        .map(|info| info.node)
+        .filter(|node| node.role() == ProcessRole::Gc)
+}
+
+/// The files whose lost blocks one collector rebuilds.
+///
+/// Repair ends with its slowest collector, and whole shards divide unevenly: of 100 collectors, one
+/// gets about three times the average. So all files are ordered by shard and hash, and each
+/// collector takes an equal range. It lists only the shards of that range.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RepairShare(Range<u64>);
+
+impl RepairShare {
+    /// All files.
+    pub const ALL: Self = Self(0..256 << 32);
+
+    /// The share of a collector among those that run.
+    pub fn of(map: &ClusterMap, collector: NodeId) -> Self {
+        let count = running(map).count() as u64;
+        match running(map).position(|node| node == collector) {
+            Some(at) => {
+                let border = |at: usize| Self::ALL.0.end * at as u64 / count;
+                Self(border(at)..border(at + 1))
+            }
+            None if count == 0 => Self::ALL,
+            None => Self(0..0),
+        }
+    }
+
+    /// The shards with files of this share.
+    pub fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
+        (self.0.start >> 32..self.0.end.div_ceil(1 << 32)).map(|shard| ShardId(shard as u8))
+    }
+
+    /// Returns true if the file belongs to this share.
+    pub fn contains(&self, file: InodeId) -> bool {
+        let hash = Checksum::of_block(&file.get().to_be_bytes()).0 >> 32;
+        self.0.contains(&(u64::from(file.shard().0) << 32 | hash))
+    }
 }
 
 fn weight(collector: NodeId, shard: ShardId) -> u64 {
@@ -31,7 +75,7 @@ fn weight(collector: NodeId, shard: ShardId) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{NodeInfo, Time};
+    use eggs_proto::{InodeKind, NodeInfo, Time};
 
     use super::*;
 
@@ -58,6 +102,26 @@ mod tests {
         ShardId::all()
             .filter(|shard| is_shard_of(map, collector, *shard))
             .collect()
+    }
+
+    #[test]
+    fn each_file_has_one_repairer_and_all_get_about_as_many() {
+        let file = |at: u64| InodeId::new(InodeKind::File, ShardId(at as u8), at);
+        let files: Vec<_> = (0..100_000).map(file).collect();
+        for count in [1, 3, 100, 300] {
+            let (map, mut all) = (map_of(count), Vec::<&InodeId>::new());
+            for index in 0..count {
+                let share = RepairShare::of(&map, NodeId::new(ProcessRole::Gc, index));
+                let listed = share
+                    .shards()
+                    .flat_map(|shard| files[usize::from(shard.0)..].iter().step_by(256));
+                let mine: Vec<_> = listed.filter(|file| share.contains(**file)).collect();
+                assert!(mine.len() * (count as usize) < files.len() * 12 / 10);
+                all.extend(mine);
+            }
+            all.sort();
+            assert!(all.into_iter().eq(&files), "{count} collectors");
+        }
     }
 
     #[test]

@@ -15,6 +15,7 @@ const _: () = assert!(!eggs_raft::SIMULATED);
 
 mod admission;
 pub mod args;
+mod audited_change;
 mod cdc;
 mod config;
 mod errors;

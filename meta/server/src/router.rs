@@ -3,9 +3,11 @@
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
 
+use eggs_cluster::ClusterClient;
 use eggs_cluster::access::AuditLog;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
+use eggs_proto::settings::RateLimits;
 use eggs_proto::{
     AdmissionVerdict, CallError, CallResult, ClientIdentity, MessageKind, Refusal, decode_request,
 };
@@ -27,8 +29,8 @@ pub(crate) trait MessageService: Send + Sync + 'static {
         request: Request,
     ) -> impl Future<Output = Reply> + Send;
 
-    /// Decides whether a restricted client may connect.
-    fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict;
+    /// Knows which restricted clients may connect, and their limits.
+    fn cluster(&self) -> &ClusterClient;
 
     /// The audit log of the process.
     fn audit(&self) -> &AuditLog;
@@ -99,7 +101,11 @@ impl<S: MessageService> Handler for RequestRouter<S> {
     }
 
     fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        self.service.admit(identity)
+        self.service.cluster().admit(identity)
+    }
+
+    fn limits(&self, identity: &ClientIdentity) -> RateLimits {
+        self.service.cluster().limits(identity)
     }
 
     /// Short requests run on the connection's own task. Queries read memory, and other requests

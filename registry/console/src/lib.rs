@@ -1,4 +1,5 @@
-//! The part of the dashboard behind the sign-in: files, deleted files, policies and disks.
+//! The part of the dashboard behind the sign-in: files, deleted files, policies, quotas, disks and
+//! background work.
 //!
 //! The console is a client of the cluster. It has no state but running jobs, so every registry
 //! process can serve it. JSON under `/api/v1/console/`, used by the page in `registry/server/web`.
@@ -14,8 +15,10 @@ mod inspect;
 mod jobs;
 mod paths;
 mod policies;
+mod quota;
 mod restore;
 mod session;
+mod work;
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -86,6 +89,9 @@ impl Console {
             .route("/jobs", get(jobs::list))
             .route("/policies", get(policies::show).post(policies::change))
             .route("/disks/{service}", get(disks::preview).post(disks::change))
+            .route("/quota", get(quota::show).post(quota::change))
+            .route("/work", get(work::list))
+            .route("/work/{kind}", post(work::change))
             .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .with_state(self);
         Router::new().nest(PREFIX.trim_end_matches('/'), api)

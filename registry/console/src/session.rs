@@ -154,19 +154,25 @@ pub(crate) async fn sign_in(
     };
     tracing::info!(role = ?token.role, "somebody signed in to the dashboard");
     let signed = token.sign(TokenKind::Session, &secret);
-    let cookie = set_cookie(&signed, SESSION_MS / 1000);
+    let cookie = set_cookie(&headers, &signed, SESSION_MS / 1000);
     Ok(([(header::SET_COOKIE, cookie)], Json(describe(&token))).into_response())
 }
 
 /// `DELETE session`: the browser forgets it.
 pub(crate) async fn sign_out(headers: HeaderMap) -> Result<Response, ApiError> {
     check_origin(&headers)?;
-    let cookie = set_cookie("", 0);
+    let cookie = set_cookie(&headers, "", 0);
     Ok((StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response())
 }
 
-fn set_cookie(value: &str, seconds: u64) -> String {
-    format!("{COOKIE}={value}; Path=/api/v1/console; Max-Age={seconds}; HttpOnly; SameSite=Strict")
+/// A browser that signed in with TLS never sends the cookie without it.
+fn set_cookie(request: &HeaderMap, value: &str, seconds: u64) -> String {
+    let origin = request.get(header::ORIGIN);
+    let has_tls = origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
+    let secure = if has_tls { "; Secure" } else { "" };
+    format!(
+        "{COOKIE}={value}; Path=/api/v1/console; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}"
+    )
 }
 
 #[cfg(test)]

@@ -32,7 +32,14 @@ impl AdministrativeAct {
                 ("issue identity", identity.name.clone())
             }
             RegistryRequest::RevokeIdentity { name, .. } => ("revoke identity", name.clone()),
+            RegistryRequest::ChangeSetting { change, .. } => {
+                ("change setting", format!("{change:?}"))
+            }
             RegistryRequest::RenewIdentity { .. }
+            | RegistryRequest::Settings
+            | RegistryRequest::Work
+            | RegistryRequest::ReportWork { .. }
+            | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::Map { .. }
             | RegistryRequest::Keys

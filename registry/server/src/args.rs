@@ -9,7 +9,7 @@ use anyhow::{Context, bail};
 use clap::Parser;
 use eggs_obs::LogFormat;
 use eggs_registry_server::{Beginning, Config};
-use eggs_rpc::{Credentials, Encryption, PeerRole};
+use eggs_rpc::{Credentials, Encryption, HttpsAcceptor, PeerRole};
 
 /// One replica of the EggsFS registry, with its dashboard.
 #[derive(Debug, Parser)]
@@ -27,6 +27,20 @@ pub struct Args {
     /// Where to serve the dashboard, JSON, metrics and health.
     #[arg(long, value_name = "ADDR")]
     http: SocketAddr,
+    /// Also serve the dashboard with TLS at this address. People can then sign in only there.
+    #[arg(long, value_name = "ADDR", env = "EGGS_HTTPS", requires_all = ["tls_certificate", "tls_key"])]
+    https: Option<SocketAddr>,
+    /// The chain of certificates for --https, as PEM. A new one is used within a minute.
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "EGGS_TLS_CERTIFICATE",
+        requires = "https"
+    )]
+    tls_certificate: Option<PathBuf>,
+    /// Its private key, as PEM.
+    #[arg(long, value_name = "FILE", env = "EGGS_TLS_KEY", requires = "https")]
+    tls_key: Option<PathBuf>,
     /// All registry processes, this one included: 0=ADDR,1=ADDR,…
     #[arg(long, value_name = "N=ADDR,…", value_delimiter = ',', value_parser = parse_peer)]
     peers: Vec<(u32, SocketAddr)>,
@@ -88,6 +102,11 @@ impl Args {
             .map(|seconds| Duration::from_secs(seconds.into()));
         config.encryption = self.encryption;
         config.http = self.http;
+        if let (Some(address), Some(chain), Some(key)) =
+            (self.https, self.tls_certificate, self.tls_key)
+        {
+            config.https = Some((address, HttpsAcceptor::load(&chain, &key)?.into()));
+        }
         config.cluster_name = self.cluster_name;
         config.stale_ms = self.stale_ms.max(1);
         Ok(config)

@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::Timing;
 use eggs_registry_state::{STALE_MS, SlowRules};
-use eggs_rpc::{Credentials, Encryption};
+use eggs_rpc::{Credentials, Encryption, HttpsAcceptor};
 
 /// A single small group can afford short timeouts: a new leader takes about two seconds.
 const TIMING: Timing = Timing {
@@ -48,6 +49,8 @@ pub struct Config {
     pub listen: SocketAddr,
     /// Address for HTTP; port 0 chooses a free one.
     pub http: SocketAddr,
+    /// Address and certificate for HTTP with TLS.
+    pub https: Option<(SocketAddr, Arc<HttpsAcceptor>)>,
     /// Addresses of all replicas, including this one.
     pub peers: BTreeMap<u32, SocketAddr>,
     /// How the process starts with a new directory.
@@ -89,6 +92,7 @@ impl Config {
             dir: dir.into(),
             listen,
             http: SocketAddr::new(listen.ip(), 0),
+            https: None,
             peers,
             beginning: Beginning::Founder,
             rebuild_empty_after: None,

@@ -183,14 +183,25 @@ impl Handler for RegistryHandler {
             self.audit.denied(peer, kind, &error);
             return refuse(error).into();
         }
-        if let (Some(started), Some(id)) = (self.started.get(), restricted::renewal(&request)) {
-            let deadline = request.deadline.into_std();
-            let by = (&*identity, &self.secret);
-            let outcome = restricted::renew(&started.replica, by, id, deadline).await;
-            if outcome.is_ok() {
-                AuditLog::changed(peer, "renew identity", &identity.name);
+        // Followers do not forward these requests, because the leader has to know the client.
+        if let (Some(started), MessageKind::Registry) = (self.started.get(), request.kind) {
+            let (replica, deadline) = (&started.replica, request.deadline.into_std());
+            match decode_request(&request.body) {
+                Ok(RegistryRequest::RenewIdentity { id }) => {
+                    let by = (&*identity, &self.secret);
+                    let outcome = restricted::renew(replica, by, id, deadline).await;
+                    if outcome.is_ok() {
+                        AuditLog::changed(peer, "renew identity", &identity.name);
+                    }
+                    return reply_of(&outcome).into();
+                }
+                Ok(RegistryRequest::RateShare { client, demand }) => {
+                    let share =
+                        queries::rate_share(replica, &identity.name, (client, demand), deadline);
+                    return reply_of(&share.await).into();
+                }
+                Ok(_) | Err(_) => {}
             }
-            return reply_of(&outcome).into();
         }
         let reply = self.reply(peer, request).await;
         restricted::filter(&identity, reply).into()
@@ -329,7 +340,25 @@ async fn answer(
             replica.propose(&command, Some(id), deadline).await
         }
         // Restricted clients are answered before.
-        RegistryRequest::RenewIdentity { .. } => Err(CallError::Forbidden),
+        RegistryRequest::RenewIdentity { .. } | RegistryRequest::RateShare { .. } => {
+            Err(CallError::Forbidden)
+        }
+        RegistryRequest::Settings => {
+            servers_only(role)?;
+            queries::settings(replica, deadline).await
+        }
+        RegistryRequest::ChangeSetting { id, change } => {
+            servers_only(role)?;
+            let command = RegistryCommand::ChangeSetting(change);
+            replica.propose(&command, Some(id), deadline).await
+        }
+        RegistryRequest::Work => queries::work(replica, deadline).await,
+        RegistryRequest::ReportWork { node, progress } => {
+            servers_only(role)?;
+            leader_only(replica)?;
+            replica.work.put(node, progress, Instant::now());
+            queries::work(replica, deadline).await
+        }
         RegistryRequest::Identities => {
             servers_only(role)?;
             queries::identities(replica, deadline).await

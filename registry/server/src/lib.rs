@@ -24,6 +24,7 @@ mod leader_forwarding;
 mod members;
 mod observer;
 mod queries;
+mod rate_shares;
 mod remedies;
 mod replica;
 mod restricted;
@@ -31,6 +32,7 @@ mod run;
 mod samples;
 mod staleness;
 mod status;
+mod work_reports;
 
 pub use config::{Beginning, Config};
 pub use error::RunError;

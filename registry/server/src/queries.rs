@@ -5,7 +5,8 @@ use std::time::Instant;
 use eggs_host::not_read;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::RegistryReply;
-use eggs_proto::{CallError, Epoch};
+use eggs_proto::settings::{ClusterSettings, RateLimits};
+use eggs_proto::{CallError, Epoch, Time};
 use eggs_registry_state::{
     ClusterView, RegistryOutcome, client_identities, health, map_version, service_keys,
     upgrade_status,
@@ -69,6 +70,54 @@ pub(crate) async fn disks(replica: &Replica, deadline: Instant) -> RegistryOutco
 pub(crate) async fn upgrade(replica: &Replica, deadline: Instant) -> RegistryOutcome {
     linearizable(replica, deadline, |store| {
         Ok(RegistryReply::Upgrade(upgrade_status(store)?))
+    })
+    .await
+}
+
+/// All settings.
+pub(crate) async fn settings(replica: &Replica, deadline: Instant) -> RegistryOutcome {
+    with_settings(replica, deadline, |settings, _| {
+        RegistryReply::Settings(settings.clone())
+    })
+    .await
+}
+
+/// The state of all background work.
+pub(crate) async fn work(replica: &Replica, deadline: Instant) -> RegistryOutcome {
+    with_settings(replica, deadline, |settings, time| {
+        RegistryReply::Work(replica.work.status(settings, time, Instant::now()))
+    })
+    .await
+}
+
+/// The share of a client in the limits of its identity.
+pub(crate) async fn rate_share(
+    replica: &Replica,
+    identity: &str,
+    demand: (u64, RateLimits),
+    deadline: Instant,
+) -> RegistryOutcome {
+    with_settings(replica, deadline, |settings, _| {
+        let limits = (identity, settings.limits_of(identity));
+        RegistryReply::RateShare(replica.shares.share(limits, demand, Instant::now()))
+    })
+    .await
+}
+
+/// Answers from the settings and the time of the log, on the leader.
+async fn with_settings(
+    replica: &Replica,
+    deadline: Instant,
+    answer: impl FnOnce(&ClusterSettings, Time) -> RegistryReply,
+) -> RegistryOutcome {
+    linearizable(replica, deadline, |store| {
+        let (epoch, time) = map_version(store)?;
+        let mut cached = replica.settings.lock().clone();
+        if cached.0 != epoch {
+            cached = (epoch, eggs_registry_state::settings(store)?.into());
+            *replica.settings.lock() = cached.clone();
+        }
+        Ok(answer(&cached.1, time))
     })
     .await
 }

@@ -1,19 +1,24 @@
 //! State shared by the parts of this process.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_host::{clock, not_proposed};
 use eggs_machine::{Command, CommandHeader};
 use eggs_proto::registry::SpaceLevel;
-use eggs_proto::{CallError, NodeId, Refusal, RequestId, decode, encode};
+use eggs_proto::settings::ClusterSettings;
+use eggs_proto::{CallError, Epoch, NodeId, Refusal, RequestId, decode, encode};
 use eggs_raft::Group;
 use eggs_registry_state::{RegistryCommand, RegistryOutcome, SlowRules, address_of};
+use parking_lot::Mutex;
 
 use crate::config::UnknownProcess;
 use crate::disk_latencies::PendingLatencies;
 use crate::heartbeats::PendingHeartbeats;
+use crate::rate_shares::RateShares;
 use crate::staleness::StateAge;
+use crate::work_reports::WorkReports;
 
 /// This process's replica of the registry, with its state in memory.
 pub(crate) struct Replica {
@@ -28,6 +33,10 @@ pub(crate) struct Replica {
     pub paces: PendingLatencies,
     pub judge_every: Duration,
     pub slow: SlowRules,
+    pub work: WorkReports,
+    pub shares: RateShares,
+    /// The settings as of an epoch. Clients and collectors need them every second.
+    pub settings: Mutex<(Epoch, Arc<ClusterSettings>)>,
 }
 
 /// The address of a process, from the state that the replica has applied.

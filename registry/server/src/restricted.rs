@@ -1,5 +1,5 @@
-//! Requests of restricted clients (ADR 57). They may fetch the cluster map and renew their
-//! credentials.
+//! Requests of restricted clients (ADR 57). They may fetch the cluster map and their share of the
+//! limits, and renew their credentials.
 
 use std::time::Instant;
 
@@ -9,11 +9,11 @@ use eggs_host::clock;
 use eggs_proto::hello::Secret;
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::{
-    AccessDenial, AccessProblem, AccessRight, AdmissionVerdict, CallError, ClientIdentity,
-    MessageKind, Refusal, RenewalRule, RequestId, Time, decode, decode_request, encode,
+    AccessDenial, AccessProblem, AccessRight, AdmissionVerdict, CallError, ClientIdentity, Refusal,
+    RenewalRule, RequestId, Time, decode, decode_request, encode,
 };
 use eggs_registry_state::{RegistryCommand, RegistryOutcome, client_identity};
-use eggs_rpc::{Reply, Request};
+use eggs_rpc::Reply;
 
 use crate::queries;
 use crate::replica::Replica;
@@ -54,19 +54,7 @@ pub(crate) fn permit(
     Err((request.kind(), refusal.into()))
 }
 
-/// The id of a request for another credential.
-pub(crate) fn renewal(request: &Request) -> Option<RequestId> {
-    if request.kind != MessageKind::Registry {
-        return None;
-    }
-    match decode::<RegistryRequest>(&request.body) {
-        Ok(RegistryRequest::RenewIdentity { id }) => Some(id),
-        Ok(_) | Err(_) => None,
-    }
-}
-
-/// Issues another credential with the same rights and lifetime. Followers do not forward the
-/// request, because the leader has to know the client.
+/// Issues another credential with the same rights and lifetime.
 pub(crate) async fn renew(
     replica: &Replica,
     (identity, secret): (&ClientIdentity, &Secret),

@@ -79,7 +79,11 @@ pub async fn start(config: Config) -> Result<Registry, RunError> {
         .map_err(|cause| listen_error("--listen", config.listen, cause))?
         .encrypting(config.encryption);
     let http = HttpServer::bind(config.http).await;
-    let http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
+    let mut http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
+    if let Some((address, acceptor)) = config.https.clone() {
+        let bound = http.bind_tls(address, acceptor).await;
+        bound.map_err(|cause| listen_error("--https", address, cause))?;
+    }
     let rpc = Client::new(
         config.credentials.clone(),
         "eggsshuckle",
@@ -170,6 +174,9 @@ async fn begin(
         stale_ms: config.stale_ms,
         observe_every: config.observe_every,
         paces: PendingLatencies::default(),
+        work: Default::default(),
+        shares: Default::default(),
+        settings: Default::default(),
         judge_every: config.judge_every,
         slow: config.slow,
     });

@@ -9,6 +9,7 @@ import { showGroups } from "./groups.js";
 import { showHealth, showTotals } from "./health.js";
 import { showProcesses } from "./processes.js";
 import { ago } from "./words.js";
+import { followWork } from "./work.js";
 
 const EVERY_MS = 2000;
 const TIMEOUT_MS = 5000;
@@ -83,6 +84,6 @@ function route() {
 
 setInterval(showContact, 1000);
 window.addEventListener("hashchange", route);
-begin().then(route);
+begin().then(route).then(followWork);
 updateGraphs();
 ask();

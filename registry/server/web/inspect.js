@@ -110,6 +110,26 @@ function policies(path, all) {
   return box;
 }
 
+async function quota(path) {
+  const address = `quota?${new URLSearchParams({ path })}`;
+  const field = (step) => element("input", { type: "number", min: 0, step, placeholder: "no limit" });
+  const [size, files, now] = [field("any"), field(1), element("p", { id: "quota", role: "status" })];
+  const show = (limits) => {
+    const { bytes_max = null, files_max = null } = limits ?? {};
+    size.value = bytes_max === null ? "" : bytes_max / 2 ** 30;
+    files.value = files_max ?? "";
+    const parts = [bytes_max !== null && limit(bytes_max), files_max !== null && `${number(files_max)} files`];
+    setText(now, `Quota: ${parts.filter(Boolean).join(", ") || "none of its own"}`);
+  };
+  const typed = (input, unit) => (input.value === "" ? null : Math.round(input.value * unit));
+  const set = action("Set quota", async () => {
+    if (!size.reportValidity() || !files.reportValidity()) return;
+    show(await ask(address, "POST", { bytes_max: typed(size, 2 ** 30), files_max: typed(files, 1) }));
+  });
+  show(await ask(address));
+  return element("div", {}, now, element("p", { class: "operator" }, element("label", {}, size, " GiB "), element("label", {}, files, " files "), set));
+}
+
 // Opens the dialog. Calls `done` after something was restored.
 export async function inspect(path, done) {
   const content = byId("inspector-content");
@@ -127,7 +147,7 @@ export async function inspect(path, done) {
     const parts = current ? [facts(current)] : [element("p", {}, "Deleted.")];
     if (current?.placement?.disks.length > 0) parts.push(disks(current.placement));
     if (all.length > 0) parts.push(versions(path, all, done));
-    if (current?.kind === "directory") parts.push(policies(path, await ask(`policies?${new URLSearchParams({ path })}`)));
+    if (current?.kind === "directory") parts.push(policies(path, await ask(`policies?${new URLSearchParams({ path })}`)), await quota(path));
     content.replaceChildren(...parts);
   } catch (error) {
     content.replaceChildren();

@@ -29,13 +29,16 @@ export function number(count) {
   return count.toLocaleString("en-GB").replaceAll(",", "\u202f");
 }
 
+export function span(milliseconds) {
+  const seconds = milliseconds / 1000;
+  if (seconds < 120) return `${Math.round(seconds)} s`;
+  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  if (seconds < 172800) return `${Math.round(seconds / 3600)} h`;
+  return `${Math.round(seconds / 86400)} days`;
+}
+
 export function ago(milliseconds) {
-  const seconds = Math.max(0, milliseconds) / 1000;
-  if (seconds < 3) return "just now";
-  if (seconds < 120) return `${Math.round(seconds)} s ago`;
-  if (seconds < 7200) return `${Math.round(seconds / 60)} min ago`;
-  if (seconds < 172800) return `${Math.round(seconds / 3600)} h ago`;
-  return `${Math.round(seconds / 86400)} days ago`;
+  return milliseconds < 3000 ? "just now" : `${span(milliseconds)} ago`;
 }
 
 export function moment(milliseconds) {

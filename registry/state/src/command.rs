@@ -4,6 +4,7 @@ use eggs_proto::meta::GroupMembers;
 use eggs_proto::registry::{
     DiskPace, SchemeInUse, ServiceRegistration, ServiceReport, SpaceReport,
 };
+use eggs_proto::settings::SettingChange;
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
     BlockServiceId, ClientIdentity, FeatureLevel, GroupId, InodeId, NodeId, QuotaLimits,
@@ -120,6 +121,8 @@ pub enum RegistryCommand {
         /// Its name.
         name: String,
     },
+    /// The operator changes a setting.
+    ChangeSetting(SettingChange),
 }
 
 impl RegistryCommand {
@@ -141,7 +144,8 @@ impl RegistryCommand {
             | Self::RaiseLevel { .. }
             // Quotas are few and small.
             | Self::SetQuota { .. }
-            // So are identities.
+            // So are settings and identities.
+            | Self::ChangeSetting(_)
             | Self::IssueIdentity(_)
             | Self::RenewIdentity { .. }
             | Self::RevokeIdentity { .. }

@@ -48,6 +48,7 @@ pub use limits::{
     SCHEME_KEPT_MS, SERVICES_MAX, SERVICES_PER_NODE_MAX, STALE_MS, SUCCESSION_PAUSE_MS,
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
+pub use ops::settings;
 pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};

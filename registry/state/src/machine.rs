@@ -80,6 +80,7 @@ fn apply(
             reply = RegistryReply::Issued(ops::renew_identity(&mut tx, serial, identity)?);
         }
         RegistryCommand::RevokeIdentity { name } => ops::revoke_identity(&mut tx, &name)?,
+        RegistryCommand::ChangeSetting(change) => ops::change_setting(&mut tx, change)?,
         RegistryCommand::NameSuccessor {
             node,
             was,

@@ -2,6 +2,7 @@
 
 use eggs_machine::Stored;
 use eggs_proto::registry::SpaceReport;
+use eggs_proto::settings::ClusterSettings;
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, Epoch, FailureDomainId, FeatureLevel, IssuedIdentity, NodeId,
@@ -208,6 +209,16 @@ pub(crate) struct ClientIdentityRecord {
 
 impl Stored for ClientIdentityRecord {
     const WHAT: &'static str = "registry_client_identities";
+}
+
+/// What operators have set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SettingsRecord {
+    pub settings: ClusterSettings,
+}
+
+impl Stored for SettingsRecord {
+    const WHAT: &'static str = "registry_settings";
 }
 
 /// The new identity of a process that lost its data directory.

@@ -51,8 +51,11 @@ pub(crate) const LEVEL: Table = Table(30);
 /// Checksum of the name of a client identity → [`crate::record::ClientIdentityRecord`].
 pub(crate) const CLIENT_IDENTITIES: Table = Table(31);
 
+/// One [`crate::record::SettingsRecord`] under the empty key, once a setting was changed.
+pub(crate) const SETTINGS: Table = Table(32);
+
 /// The tables of the registry.
-pub const TABLES: [TableSpec; 16] = [
+pub const TABLES: [TableSpec; 17] = [
     TableSpec {
         table: CLUSTER,
         name: "registry_cluster",
@@ -116,6 +119,10 @@ pub const TABLES: [TableSpec; 16] = [
     TableSpec {
         table: CLIENT_IDENTITIES,
         name: "registry_client_identities",
+    },
+    TableSpec {
+        table: SETTINGS,
+        name: "registry_settings",
     },
 ];
 

@@ -53,7 +53,7 @@ pub fn fixture() -> Fixture {
     let metrics = Metrics::new("test");
     let table = BlockMetrics::register(&metrics);
     let service = BlockService::new(disks.clone(), table, ServiceLimits::default());
-    service.admit_restricted(|_| AdmissionVerdict::Accepted);
+    service.admit_restricted(|_| (AdmissionVerdict::Accepted, Default::default()));
     let listen = SocketAddr::from(([127, 0, 0, 1], 0));
     let credentials = Credentials::server(secret());
     let limits = ServerLimits {

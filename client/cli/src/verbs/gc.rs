@@ -1,10 +1,12 @@
-//! `gc status`: shows how many files have lost blocks, and how fast the collectors rebuild them.
+//! `gc status|pause|resume|throttle`: the background work of the collectors.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
+use eggs_proto::registry::RegistryRequest;
+use eggs_proto::settings::SettingChange;
 use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::work::{WorkKind, WorkStatus};
 use eggs_proto::{
     BlockServiceId, ClusterMap, InodeId, LIST_ENTRIES_MAX, ProcessRole, ServiceState, ShardId,
 };
@@ -14,101 +16,151 @@ use serde_json::json;
 use crate::args::GcVerb;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
+use crate::format::size::show_size;
+use crate::format::table::{ColumnAlign, lines};
 use crate::format::time::show_span;
 use crate::output::{OutputFormat, VerbOutput};
 
 /// Shards queried in parallel.
 const SHARDS_IN_FLIGHT: usize = 16;
-/// Time between the two counts that give the rate.
-const RATE_TIME: Duration = Duration::from_secs(5);
 
 /// The number of files, by the number of lost disks that they are on. Missing blocks count as one.
 type DamagedFiles = BTreeMap<u32, u64>;
 
 pub(crate) async fn run(context: &VerbContext, verb: GcVerb) -> Result<ExitStatus, VerbFailure> {
-    match verb {
-        GcVerb::Status => status(context).await,
+    let (kind, change, outcome) = match verb {
+        GcVerb::Status => return status(context).await,
+        GcVerb::Pause { work: kind, ms, .. } => (
+            kind,
+            SettingChange::Pause { kind, ms },
+            format!("is paused for {}", show_span(ms)),
+        ),
+        GcVerb::Resume { work: kind, .. } => {
+            (kind, SettingChange::Pause { kind, ms: 0 }, "may run".into())
+        }
+        GcVerb::Throttle { work, .. } if !work.has_rate() => {
+            return Err(VerbFailure::usage(format!(
+                "{work} moves no data; `eggscli gc pause {work}` stops it"
+            )));
+        }
+        GcVerb::Throttle {
+            work: kind, rate, ..
+        } => {
+            let change = SettingChange::Throttle {
+                kind,
+                bytes_per_second: rate.0,
+            };
+            (
+                kind,
+                change,
+                format!("has the limit: {}", show_limit(rate.0)),
+            )
+        }
+    };
+    let changed = context.client.change_setting(change).await;
+    changed.map_err(|error| VerbFailure::remote("change", kind, &error))?;
+    let mut output = VerbOutput::new();
+    match context.format {
+        OutputFormat::Json => output.json(&json!({ "work": all_work(&context.client).await? }))?,
+        OutputFormat::Text => output.line(format!("{kind} {outcome}"))?,
     }
+    output.finish()?;
+    Ok(ExitStatus::Fine)
 }
 
-/// What the collectors have to do and how fast they are.
-struct RepairProgress {
-    collectors: Vec<String>,
-    files: DamagedFiles,
-    healed_per_second: f64,
-}
-
-impl RepairProgress {
-    fn total(&self) -> u64 {
-        self.files.values().sum()
-    }
-
-    /// `None` if nothing was healed.
-    fn seconds_left(&self) -> Option<f64> {
-        (self.healed_per_second > 0.0).then(|| self.total() as f64 / self.healed_per_second)
-    }
-
-    fn lines(&self) -> Vec<String> {
-        let mut lines = vec![match self.collectors.as_slice() {
-            [] => "collectors: none; start eggsgc".to_owned(),
-            names => format!("collectors: {}", names.join(", ")),
-        }];
-        lines.push(format!("files with lost blocks: {}", self.total()));
-        let several = self.files.iter().rev().filter(|(disks, _)| **disks > 1);
-        for (disks, files) in several {
-            lines.push(format!("  {files} on {disks} lost disks"));
-        }
-        match self.seconds_left() {
-            Some(seconds) => lines.push(format!(
-                "healed: {:.1} files per second; about {} left",
-                self.healed_per_second,
-                show_span((seconds * 1000.0) as u64)
-            )),
-            None if self.files.is_empty() => {}
-            None => lines.push(format!(
-                "healed: none in the last {} seconds; healing begins ten minutes after a disk fell silent",
-                RATE_TIME.as_secs()
-            )),
-        }
-        lines
-    }
+async fn all_work(client: &Client) -> Result<Vec<WorkStatus>, VerbFailure> {
+    let all = client.registry(RegistryRequest::Work).await;
+    all.map_err(|error| VerbFailure::remote("ask", "the registry", &error))
 }
 
 async fn status(context: &VerbContext) -> Result<ExitStatus, VerbFailure> {
     let client = &context.client;
     let failed = |error| VerbFailure::remote("ask", "the cluster", &error);
     let map = client.refresh_map().await.map_err(failed)?;
-    let disks = lost_services(&map);
-    let begin = Instant::now();
-    let mut files = count_all(client, &disks).await.map_err(failed)?;
-    let mut healed_per_second = 0.0;
-    if !files.is_empty() {
-        let before: u64 = files.values().sum();
-        tokio::time::sleep(RATE_TIME).await;
-        files = count_all(client, &disks).await.map_err(failed)?;
-        let healed = before.saturating_sub(files.values().sum());
-        healed_per_second = healed as f64 / begin.elapsed().as_secs_f64();
-    }
-    let collectors = map.nodes.iter().map(|info| info.node);
-    let collectors = collectors.filter(|node| node.role() == ProcessRole::Gc);
-    let progress = RepairProgress {
-        collectors: collectors.map(|node| node.to_string()).collect(),
-        files,
-        healed_per_second,
-    };
+    let files = count_all(client, &lost_services(&map))
+        .await
+        .map_err(failed)?;
+    let work = all_work(client).await?;
+    let collectors = map
+        .nodes
+        .iter()
+        .filter(|info| info.node.role() == ProcessRole::Gc);
+    let collectors: Vec<String> = collectors.map(|info| info.node.to_string()).collect();
     let mut output = VerbOutput::new();
     match context.format {
         OutputFormat::Json => output.json(&json!({
-            "collectors": progress.collectors,
-            "files": progress.total(),
-            "files_by_lost_disks": progress.files,
-            "healed_per_second": progress.healed_per_second,
-            "seconds_left": progress.seconds_left(),
+            "collectors": collectors,
+            "files": files.values().sum::<u64>(),
+            "files_by_lost_disks": files,
+            "work": work,
         }))?,
-        OutputFormat::Text => output.lines(&progress.lines())?,
+        OutputFormat::Text => output.lines(&describe(collectors.len(), &work, &files))?,
     }
     output.finish()?;
     Ok(ExitStatus::Fine)
+}
+
+fn describe(collectors: usize, work: &[WorkStatus], files: &DamagedFiles) -> Vec<String> {
+    let heading = ["WORK", "STATE", "RATE", "LIMIT", "LEFT", "TIME LEFT"].map(String::from);
+    let rows: Vec<_> = std::iter::once(heading.to_vec())
+        .chain(work.iter().map(row))
+        .collect();
+    let mut text = lines(&[ColumnAlign::Left; 6], &rows);
+    let repair = work.iter().find(|status| status.kind == WorkKind::Repair);
+    text.push(match repair.map_or(0, |repair| repair.collectors) {
+        0 => "collectors: none runs; start eggsgc".into(),
+        running => format!("collectors: {running} of {collectors} run"),
+    });
+    text.push(format!(
+        "files with lost blocks: {}",
+        files.values().sum::<u64>()
+    ));
+    for (disks, files) in files.iter().rev().filter(|(disks, _)| **disks > 1) {
+        text.push(format!("  {files} on {disks} lost disks"));
+    }
+    if !files.is_empty() && repair.is_some_and(|repair| state(repair) == "idle") {
+        text.push("  repair begins ten minutes after a disk fell silent".into());
+    }
+    text
+}
+
+fn state(status: &WorkStatus) -> String {
+    match (
+        status.paused_ms,
+        status.progress.bytes_per_second,
+        status.progress.left,
+    ) {
+        (ms @ 1.., ..) => format!("paused for {}", show_span(ms.next_multiple_of(1000))),
+        _ if status.collectors == 0 => "no collector".into(),
+        (_, 0, 0) => "idle".into(),
+        (_, 0, _) => "waiting".into(),
+        _ => "running".into(),
+    }
+}
+
+fn show_limit(limit: Option<u64>) -> String {
+    limit.map_or("default".into(), |rate| format!("{}/s", show_size(rate)))
+}
+
+fn row(status: &WorkStatus) -> Vec<String> {
+    let (kind, progress) = (status.kind, status.progress);
+    let left = match kind {
+        WorkKind::Repair => format!("{} files", progress.left),
+        WorkKind::Collect => format!("{} blocks", progress.left),
+        WorkKind::Balance | WorkKind::Scrub => show_size(progress.left),
+    };
+    let cells = [
+        Some(kind.to_string()),
+        Some(state(status)),
+        (progress.bytes_per_second > 0)
+            .then(|| format!("{}/s", show_size(progress.bytes_per_second))),
+        kind.has_rate().then(|| show_limit(status.limit)),
+        (progress.left > 0).then_some(left),
+        progress
+            .seconds_left
+            .map(|seconds| show_span(seconds.saturating_mul(1000))),
+    ];
+    cells.map(|cell| cell.unwrap_or_else(|| "-".into())).into()
 }
 
 /// Services whose blocks are lost, or will be if they stay silent.
@@ -171,25 +223,38 @@ async fn count(
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::work::WorkProgress;
+
     use super::*;
 
     #[test]
     fn progress_in_words() {
-        let mut progress = RepairProgress {
-            collectors: vec!["gc0".into(), "gc1".into()],
-            files: DamagedFiles::from([(1, 350), (2, 50)]),
-            healed_per_second: 4.0,
+        let repair = WorkStatus {
+            kind: WorkKind::Repair,
+            paused_ms: 0,
+            limit: Some(50 << 20),
+            collectors: 1,
+            progress: WorkProgress {
+                bytes_per_second: 4 << 20,
+                left: 450,
+                seconds_left: Some(100),
+            },
         };
+        let collect = WorkStatus {
+            kind: WorkKind::Collect,
+            paused_ms: 4200,
+            progress: WorkProgress::default(),
+            ..repair
+        };
+        let files = DamagedFiles::from([(1, 350), (2, 50)]);
         let words = [
-            "collectors: gc0, gc1",
+            "WORK     STATE          RATE  LIMIT  LEFT       TIME LEFT",
+            "repair   running        4M/s  50M/s  450 files  1m40s",
+            "collect  paused for 5s  -     -      -          -",
+            "collectors: 1 of 2 run",
             "files with lost blocks: 400",
             "  50 on 2 lost disks",
-            "healed: 4.0 files per second; about 1m40s left",
         ];
-        assert_eq!(progress.lines(), words);
-        progress.files.clear();
-        progress.healed_per_second = 0.0;
-        let words = ["collectors: gc0, gc1", "files with lost blocks: 0"];
-        assert_eq!(progress.lines(), words);
+        assert_eq!(describe(2, &[repair, collect], &files), words);
     }
 }

@@ -1,4 +1,4 @@
-//! `identity issue|list|renew|revoke`: restricted clients.
+//! `identity issue|list|renew|limit|revoke`: restricted clients.
 
 use std::ffi::OsStr;
 use std::io;
@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use eggs_client::{Client, ClientError, FollowLast};
 use eggs_proto::registry::RegistryRequest;
+use eggs_proto::settings::{ClusterSettings, RateLimits, SettingChange};
 use eggs_proto::{
     AccessRight, ClientIdentity, FileTime, IdentityRoot, InodeId, IssuedIdentity, Refusal,
     RenewalRule, Time,
@@ -15,9 +16,10 @@ use eggs_proto::{
 use eggs_rpc::{ExistingFile, IdentityCredential, read_secret};
 use serde_json::json;
 
-use crate::args::IdentityVerb;
+use crate::args::{IdentityVerb, LimitArguments};
 use crate::context::show;
 use crate::failure::{ExitStatus, VerbFailure};
+use crate::format::size::show_size;
 use crate::format::table::{ColumnAlign, lines};
 use crate::format::time;
 use crate::output::{OutputFormat, VerbOutput};
@@ -125,11 +127,39 @@ pub(crate) async fn run(
                 Err(error) => Err(remote("revoke", name, &error)),
             }
         }
+        IdentityVerb::Limit(arguments) => limit(client, format, arguments).await,
         IdentityVerb::List { .. } => {
             let all = all(client).await?;
             print(client, format, all).await
         }
     }
+}
+
+async fn limit(
+    client: &Client,
+    format: OutputFormat,
+    given: &LimitArguments,
+) -> Result<ExitStatus, VerbFailure> {
+    let name = &given.name;
+    let known = find(client, name).await?.ok_or_else(|| unknown(name))?;
+    let old = settings(client).await?.limits_of(name);
+    let limits = RateLimits {
+        requests: given.requests.map_or(old.requests, |rate| rate.0),
+        bytes: given.bandwidth.map_or(old.bytes, |rate| rate.0),
+    };
+    let changed = client.change_setting(SettingChange::Limit {
+        identity: name.clone(),
+        limits,
+    });
+    changed
+        .await
+        .map_err(|error| remote("limit", name, &error))?;
+    print(client, format, vec![known]).await
+}
+
+pub(super) async fn settings(client: &Client) -> Result<ClusterSettings, VerbFailure> {
+    let settings = client.registry(RegistryRequest::Settings).await;
+    settings.map_err(|error| VerbFailure::remote("read", "the settings", &error))
 }
 
 /// Refuses a root whose right follows from another one. Otherwise `--root /a --root /a/b:ro` would
@@ -279,6 +309,7 @@ async fn print(
     let dirs: Vec<InodeId> = roots.map(|root| root.dir).collect();
     let paths = client.directory_paths(&dirs).await;
     let paths = paths.map_err(|error| VerbFailure::remote("list", "the identities", &error))?;
+    let settings = settings(client).await?;
     let shown = |root: &IdentityRoot| {
         let path = paths.get(&root.dir);
         let path = path.map_or("(removed)".into(), |path| String::from_utf8_lossy(path));
@@ -308,17 +339,27 @@ async fn print(
                     "uids": identity.uids,
                     "expires_ms": identity.expires.0,
                     "state": state(known),
+                    "limits_per_second": settings.limits_of(&identity.name),
                 })
             };
             output.json(&all.iter().map(entry).collect())?;
         }
         OutputFormat::Text if all.is_empty() => output.line("no identity")?,
         OutputFormat::Text => {
-            let heading = ["NAME", "STATE", "EXPIRES", "USERS", "DIRECTORIES"];
+            let heading = [
+                "NAME",
+                "STATE",
+                "EXPIRES",
+                "USERS",
+                "REQUESTS",
+                "BANDWIDTH",
+                "DIRECTORIES",
+            ];
             let row = |known: &IssuedIdentity| {
                 let identity = &known.identity;
                 let roots: Vec<String> = identity.roots.iter().map(shown).collect();
                 let uids: Vec<String> = identity.uids.iter().map(u32::to_string).collect();
+                let limits = settings.limits_of(&identity.name);
                 vec![
                     identity.name.clone(),
                     state(known).into(),
@@ -328,13 +369,19 @@ async fn print(
                     } else {
                         uids.join(",")
                     },
+                    limits
+                        .requests
+                        .map_or("-".into(), |rate| format!("{rate}/s")),
+                    limits
+                        .bytes
+                        .map_or("-".into(), |rate| format!("{}/s", show_size(rate))),
                     roots.join(" "),
                 ]
             };
             let rows: Vec<Vec<String>> = std::iter::once(heading.map(String::from).to_vec())
                 .chain(all.iter().map(row))
                 .collect();
-            output.lines(&lines(&[ColumnAlign::Left; 5], &rows))?;
+            output.lines(&lines(&[ColumnAlign::Left; 7], &rows))?;
         }
     }
     output.finish()?;

@@ -1,5 +1,6 @@
 //! One verb per file.
 
+mod audit;
 mod cat;
 mod cp;
 mod disk;
@@ -26,6 +27,7 @@ mod sign_in;
 mod snapshots;
 mod stat;
 mod status;
+mod sync;
 mod transient_files;
 mod tree;
 mod undelete;
@@ -131,6 +133,11 @@ async fn act(context: &VerbContext, verb: CliVerb) -> Result<ExitStatus, VerbFai
             local,
             ..
         } => get::run(context, &path, version, &local).await,
+        CliVerb::Sync {
+            delete,
+            source,
+            target,
+        } => sync::run(context, (&source, &target), delete.into()).await,
         CliVerb::Cp {
             recursive,
             source,
@@ -218,6 +225,7 @@ async fn act(context: &VerbContext, verb: CliVerb) -> Result<ExitStatus, VerbFai
         CliVerb::Du { path } => du::run(context, &path).await,
         CliVerb::Disk(verb) => disk::run(context, verb).await,
         CliVerb::Gc(verb) => gc::run(context, verb).await,
+        CliVerb::Audit(verb) => audit::run(context, verb).await,
         CliVerb::Status => status::run(context).await,
         CliVerb::Upgrade(verb) => upgrade::run(context, verb).await,
         CliVerb::Meta { verb, .. } => meta::run(context, verb).await,

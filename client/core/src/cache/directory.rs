@@ -1,9 +1,12 @@
 //! The directory of a cache: exclusive use, and removal of other format versions.
 
-use std::fs::{DirBuilder, File, TryLockError};
+use std::fs::{DirBuilder, File};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 
 use super::format::{FILE_NAME, FILE_PREFIX};
 
@@ -64,13 +67,13 @@ impl CacheDirectory {
             .map_err(failed("create directory", path))?;
         let lock_path = path.join("lock");
         let lock = private(&lock_path).map_err(failed("open", &lock_path))?;
-        match lock.try_lock() {
+        match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => {}
-            Err(TryLockError::WouldBlock) => {
+            Err(Errno::WOULDBLOCK) => {
                 let path = path.to_owned();
                 return Err(CacheError::InUse { path });
             }
-            Err(TryLockError::Error(error)) => return Err(failed("lock", &lock_path)(error)),
+            Err(error) => return Err(failed("lock", &lock_path)(error.into())),
         }
         remove_other_versions(path)?;
         let file_path = path.join(FILE_NAME);

@@ -103,10 +103,10 @@ impl SlotIndex {
             used,
         });
         // Damage can leave two slots for one chunk. The later one counts.
-        if let Some(twin) = self.by_name.insert(name, slot)
-            && let Some(place) = self.slots.get_mut(twin as usize)
-        {
-            *place = None;
+        if let Some(twin) = self.by_name.insert(name, slot) {
+            if let Some(place) = self.slots.get_mut(twin as usize) {
+                *place = None;
+            }
         }
         known.is_some_and(|known| known.name != name)
     }

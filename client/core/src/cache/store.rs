@@ -61,7 +61,7 @@ impl SlotStore {
             let count = (self.slots - first).min(LABELS_PER_READ as u32);
             let bytes = &mut buffer[..count as usize * LABEL_BYTES];
             self.file.read_exact_at(bytes, label_at(first))?;
-            let (labels, _) = bytes.as_chunks::<LABEL_BYTES>();
+            let labels = bytes.chunks(LABEL_BYTES).filter_map(<[u8]>::first_chunk);
             for (slot, label) in (first..).zip(labels) {
                 if let Some(label) = SlotLabel::decode(label) {
                     found(slot, &label);

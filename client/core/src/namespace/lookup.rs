@@ -91,10 +91,10 @@ impl Inner {
         inode: InodeId,
         deadline: Deadline,
     ) -> Result<Attributes, ClientError> {
-        if inode.is_directory()
-            && let Some(attributes) = self.known_attributes(inode, deadline).await
-        {
-            return Ok(attributes);
+        if inode.is_directory() {
+            if let Some(attributes) = self.known_attributes(inode, deadline).await {
+                return Ok(attributes);
+            }
         }
         let query_stamp = self.query_stamp();
         let query = ShardQuery::Stat { inode };

@@ -1,6 +1,7 @@
 //! Requests to the registry.
 
 use eggs_proto::registry::{HealthReport, RegistryReply, RegistryRequest};
+use eggs_proto::settings::SettingChange;
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -13,6 +14,13 @@ impl Client {
         request: RegistryRequest,
     ) -> Result<T, ClientError> {
         Ok(self.inner.cluster.registry(&request, self.timeout).await?)
+    }
+
+    /// Changes a setting of the cluster. It needs the cluster secret.
+    pub async fn change_setting(&self, change: SettingChange) -> Result<(), ClientError> {
+        let id = self.next_request_id();
+        self.registry(RegistryRequest::ChangeSetting { id, change })
+            .await
     }
 
     /// Returns the health report of the cluster.

@@ -124,10 +124,10 @@ impl Drop for PooledBytes {
             memory.unsplit(std::mem::take(&mut self.lease.rest));
         }
         let fits = (POOLED_MIN..=POOLED_MAX).contains(&memory.capacity());
-        if let Some(pool) = &self.lease.pool
-            && fits
-        {
-            pool.keep(memory);
+        if let Some(pool) = &self.lease.pool {
+            if fits {
+                pool.keep(memory);
+            }
         }
     }
 }

@@ -222,6 +222,7 @@ async fn read_pages(
     let late = || ClientError::Deadline {
         what: format!("block service {service}"),
     };
+    let deadline = inner.cluster.with_grace(deadline);
     let timeout = deadline.clip(BLOCK_ATTEMPT).ok_or_else(late)?;
     let pages = (range.first, range.len());
     let request = inner.read_request(service, (block.block, block.checksum), pages);

@@ -25,7 +25,7 @@ const PIECES_IN_FLIGHT: usize = 3;
 /// Maximum size of one such read, in bytes.
 const PIECE_BYTES: u64 = 10 << 20;
 const PAGE: u64 = PAGE_BYTES as u64;
-const _: () = assert!(PIECE_BYTES.is_multiple_of(PAGE));
+const _: () = assert!(PIECE_BYTES % PAGE == 0);
 /// Pause before retrying because too few services were reachable.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often to fetch the layout again before reporting damage. Blocks may have moved.
@@ -134,6 +134,7 @@ impl FileReader {
             return Ok(Bytes::new());
         }
         let inner = &source.client.inner;
+        inner.cluster.pace_bytes((end - offset).max(PAGE)).await;
         let begin = |range: Range<u64>, share| {
             let source = source.clone();
             async move {
@@ -232,7 +233,7 @@ impl FileSource {
         loop {
             let from = pages.start - extent.offset;
             let to = from + len as u64;
-            if !from.is_multiple_of(PAGE) {
+            if from % PAGE != 0 {
                 return Err(self.damaged(pages.start));
             }
             let mut room = memory.take().unwrap_or_else(|| allocate(len));

@@ -52,9 +52,7 @@ impl BlockAssembly {
     }
 
     fn push(&mut self, mut bytes: &[u8]) {
-        while let Some(piece) = self.pieces.get_mut(self.at)
-            && !bytes.is_empty()
-        {
+        while let Some(piece) = self.pieces.get_mut(self.at).filter(|_| !bytes.is_empty()) {
             let (now, later) = bytes.split_at(bytes.len().min(piece.capacity() - piece.len()));
             piece.extend_from_slice(now);
             bytes = later;

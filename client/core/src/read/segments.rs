@@ -104,8 +104,10 @@ impl ReadaheadSegments {
 
 impl SegmentState {
     fn forget_before(&mut self, offset: u64) {
-        while let Some(first) = self.segments.first_entry()
-            && first.get().end <= offset
+        while let Some(first) = self
+            .segments
+            .first_entry()
+            .filter(|first| first.get().end <= offset)
         {
             first.remove();
         }

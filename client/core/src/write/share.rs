@@ -66,7 +66,7 @@ impl FileWriter {
         range: Range<u64>,
     ) -> Result<Range<u64>, ClientError> {
         let mut end = range.start;
-        let aligned = self.len().is_multiple_of(PAGE);
+        let aligned = self.len() % PAGE == 0;
         if !aligned || from.inode().shard() != self.dir.shard() {
             return Ok(range.start..end);
         }

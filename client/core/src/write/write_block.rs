@@ -27,6 +27,7 @@ pub(crate) async fn write_block(
     let too_late = || ClientError::Deadline {
         what: format!("block service {service}"),
     };
+    let deadline = inner.cluster.with_grace(deadline);
     let until = Deadline::after(deadline.clip(patience).ok_or_else(too_late)?);
     let request = BlockRequest::Write {
         facts: place.facts,

@@ -116,6 +116,7 @@ impl FileWriter {
         while !bytes.is_empty() {
             let room = self.room().await?;
             let (now, later) = bytes.split_at(room.min(bytes.len()));
+            self.client.inner.cluster.pace_bytes(now.len() as u64).await;
             self.tail.append(now);
             bytes = later;
         }

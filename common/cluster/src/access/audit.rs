@@ -1,5 +1,5 @@
-//! The audit log: refused requests of restricted clients, and changes by operators. Each line of
-//! the log of the process contains one JSON object after the word `audit`.
+//! The audit log: refused requests of restricted clients, changes by operators, and changes in
+//! audited directories. Each line contains one JSON object after the word `audit`.
 
 use std::collections::HashMap;
 use std::fmt::Display;
@@ -57,6 +57,14 @@ impl AuditLog {
             "peer": peer.address.to_string(),
             "program": peer.program,
         }));
+    }
+
+    /// Logs a change in an audited directory. `change` is an object; this adds the client to it.
+    pub fn watched(peer: &Peer, mut change: Value) {
+        change["identity"] = json!(peer.identity.as_ref().map(|identity| &identity.name));
+        change["peer"] = json!(peer.address.to_string());
+        change["program"] = json!(peer.program);
+        write(&change);
     }
 
     /// Returns the number of suppressed lines before this one; `None` to suppress this one, too.

@@ -183,7 +183,9 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
 /// Returns true if restricted clients may send this request to the registry.
 pub const fn permits_registry(request: &RegistryRequest) -> bool {
     match request {
-        RegistryRequest::Map { .. } | RegistryRequest::RenewIdentity { .. } => true,
+        RegistryRequest::Map { .. }
+        | RegistryRequest::RenewIdentity { .. }
+        | RegistryRequest::RateShare { .. } => true,
         RegistryRequest::Keys
         | RegistryRequest::RegisterNode { .. }
         | RegistryRequest::Heartbeat { .. }
@@ -206,6 +208,10 @@ pub const fn permits_registry(request: &RegistryRequest) -> bool {
         | RegistryRequest::RaiseLevel { .. }
         | RegistryRequest::Identities
         | RegistryRequest::IssueIdentity { .. }
+        | RegistryRequest::Settings
+        | RegistryRequest::ChangeSetting { .. }
+        | RegistryRequest::Work
+        | RegistryRequest::ReportWork { .. }
         | RegistryRequest::RevokeIdentity { .. } => false,
     }
 }

@@ -20,6 +20,10 @@ use crate::{ClusterClient, Deadline, ExpiringMap, GroupError};
 /// Older knowledge does not count. A directory that leaves the roots of an identity is inaccessible
 /// after this time.
 const STALE: Duration = Duration::from_secs(5);
+/// A directory that moves below an audited one is audited after this time.
+const AUDIT_STALE: Duration = Duration::from_secs(1);
+/// A change waits so long for the shards that know whether it is audited.
+const AUDIT_PATIENCE: Duration = Duration::from_millis(500);
 /// Old versions of a name to look at.
 const VERSIONS_MAX: u32 = 64;
 
@@ -84,7 +88,9 @@ impl AccessWatch {
     ) -> CallResult<()> {
         match need {
             AccessNeed::Directory(dir, right) => {
-                let permitted = self.permits(identity, dir, right, deadline).await;
+                let permitted = self
+                    .is_below(dir, |at| identity.grants(at, right), STALE, deadline)
+                    .await;
                 if permitted.map_err(unknown)? {
                     Ok(())
                 } else {
@@ -100,17 +106,33 @@ impl AccessWatch {
         }
     }
 
-    /// Returns true if a directory is below a root of the identity that gives the right.
-    async fn permits(
+    /// Returns true if the operator audits any directory.
+    pub fn is_auditing(&self) -> bool {
+        self.cluster
+            .with_settings(|settings| !settings.audited.is_empty())
+    }
+
+    /// Returns true if changes in a directory belong into the audit log. In doubt they do.
+    pub async fn is_audited(&self, dir: InodeId) -> bool {
+        let is_root = |at| {
+            self.cluster
+                .with_settings(|settings| settings.audited.contains(&at))
+        };
+        let below = self.is_below(dir, is_root, AUDIT_STALE, Deadline::after(AUDIT_PATIENCE));
+        below.await.unwrap_or(true)
+    }
+
+    /// Returns true if a directory is one of some roots, or below one.
+    async fn is_below(
         &self,
-        identity: &ClientIdentity,
         dir: InodeId,
-        right: AccessRight,
+        is_root: impl Fn(InodeId) -> bool,
+        stale: Duration,
         deadline: Deadline,
     ) -> Result<bool, GroupError> {
-        let since = self.now().saturating_sub(STALE);
+        let since = self.now().saturating_sub(stale);
         loop {
-            let below = is_below(&self.lock(), dir, since, |at| identity.grants(at, right));
+            let below = is_below(&self.lock(), dir, since, &is_root);
             let query = match below {
                 Ok(verdict) => return Ok(verdict),
                 Err(query) => query,

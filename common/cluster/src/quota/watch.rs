@@ -74,11 +74,12 @@ impl QuotaWatch {
             return QuotaVerdict::Fits;
         }
         let mut check = QuotaCheck::new(demand);
-        if let Some(dir) = check.dir()
-            && let Some(verdict) =
+        if let Some(dir) = check.dir() {
+            if let Some(verdict) =
                 self.recall(dir, |view, since| check.next(view, &map.quotas, since))
-        {
-            return verdict;
+            {
+                return verdict;
+            }
         }
         let deadline = Deadline::after(PATIENCE);
         let since = self.now().saturating_sub(FRESH);

@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::hello::RenewedIdentity;
 use crate::meta::GroupMembers;
+use crate::settings::{ClusterSettings, RateLimits, SettingChange};
 use crate::upgrade::{Admission, ProgramVersion, UpgradeStatus};
+use crate::work::{WorkKind, WorkProgress, WorkStatus};
 use crate::{
     BlockServiceId, ClientIdentity, ClusterMap, Epoch, FailureDomainId, FeatureLevel, GroupId,
     InodeId, IssuedIdentity, NodeId, QuotaLimits, RequestId, Scheme, ServiceKey, ServiceState,
@@ -212,6 +214,32 @@ pub enum RegistryRequest {
     RenewIdentity {
         /// Names the change.
         id: RequestId,
+    },
+    /// Servers only: all settings. → `Settings`
+    Settings,
+    /// Servers only: changes a setting. → `Done`
+    ChangeSetting {
+        /// Names the change.
+        id: RequestId,
+        /// The change.
+        change: SettingChange,
+    },
+    /// The state of all background work. → `Work`
+    Work,
+    /// Servers only: the progress of a collector. The leader keeps it in memory. → `Work`
+    ReportWork {
+        /// The collector.
+        node: NodeId,
+        /// Each kind once.
+        progress: Vec<(WorkKind, WorkProgress)>,
+    },
+    /// Restricted clients only: this client's share of the limits of its identity. Only the leader
+    /// answers. → `RateShare`
+    RateShare {
+        /// The random number of the client.
+        client: u64,
+        /// The rates that it used lately; `None` where its share held it back.
+        demand: RateLimits,
     },
 }
 
@@ -442,6 +470,12 @@ pub enum RegistryReply {
     Issued(ClientIdentity),
     /// A new credential for the client that asked.
     Renewed(RenewedIdentity),
+    /// All settings.
+    Settings(ClusterSettings),
+    /// Each kind of background work.
+    Work(Vec<WorkStatus>),
+    /// The rates that a client may use.
+    RateShare(RateLimits),
 }
 
 variants! {
@@ -457,6 +491,9 @@ variants! {
     Identities(Vec<IssuedIdentity>)
     Issued(ClientIdentity)
     Renewed(RenewedIdentity)
+    Settings(ClusterSettings)
+    Work(Vec<WorkStatus>)
+    RateShare(RateLimits)
 }
 
 /// A newer map than the caller has.

@@ -33,6 +33,7 @@ mod basics;
 mod kernel_codec;
 mod refusals;
 mod servers;
+mod settings;
 mod shard_replies;
 mod shard_requests;
 mod values;

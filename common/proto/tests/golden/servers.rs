@@ -19,10 +19,12 @@ use eggs_proto::upgrade::{Admission, ProcessVersion, ProgramVersion, UpgradeStat
 use eggs_proto::*;
 use expect_test::expect;
 
+use crate::settings::{RATES, WORK, all_settings};
 use crate::values::{
     BLOCK, DIR, FACTS, FILE, ID, NEW, SERVICE, TAG, TRANSACTION, name, snapshot_key,
 };
 use crate::{bytes_of, hex};
+use eggs_proto::settings::SettingChange;
 
 #[test]
 fn cdc() {
@@ -482,7 +484,7 @@ fn registry() {
             Map, Keys, RegisterNode, Heartbeat, SetServiceState, Health, Claim, Members, Retire,
             Space, Pace, Disks, Succeed, Confirm, Schemes, MetricsAddress, RootSchemes,
             SetQuota, Program, Upgrade, RaiseLevel, Identities, IssueIdentity, RevokeIdentity,
-            RenewIdentity,
+            RenewIdentity, Settings, ChangeSetting, Work, ReportWork, RateShare,
         ],
         [
             RegistryRequest::Map { known: Some(Epoch(1)) },
@@ -514,6 +516,11 @@ fn registry() {
             RegistryRequest::IssueIdentity { id: ID, identity: identity() },
             RegistryRequest::RevokeIdentity { id: ID, name: "x".into() },
             RegistryRequest::RenewIdentity { id: ID },
+            RegistryRequest::Settings,
+            RegistryRequest::ChangeSetting { id: ID, change: SettingChange::Watch(DIR) },
+            RegistryRequest::Work,
+            RegistryRequest::ReportWork { node, progress: vec![(WORK.kind, WORK.progress)] },
+            RegistryRequest::RateShare { client: 1, demand: RATES },
         ],
         expect![[r#"
             Map 000101
@@ -541,6 +548,11 @@ fn registry() {
             IssueIdentity 1606070178ac020181848080808080040101e8070002
             RevokeIdentity 1706070178
             RenewIdentity 180607
+            Settings 19
+            ChangeSetting 1a0607038184808080808004
+            Work 1b
+            ReportWork 1c8180808030010206070108
+            RateShare 1d0101010102
         "#]]
     );
     let info = BlockServiceInfo {
@@ -603,7 +615,7 @@ fn registry() {
     pin!(
         RegistryReply[
             Done, Unchanged, Map, Keys, Health, Members, Disks, Succession, Admission, Upgrade,
-            Identities, Issued, Renewed,
+            Identities, Issued, Renewed, Settings, Work, RateShare,
         ],
         [
             RegistryReply::Done,
@@ -623,6 +635,9 @@ fn registry() {
                 packed: [1; 32],
                 proof: [2; 32],
             }),
+            RegistryReply::Settings(all_settings()),
+            RegistryReply::Work(vec![WORK]),
+            RegistryReply::RateShare(RATES),
         ],
         expect![[r#"
             Done 00
@@ -638,6 +653,9 @@ fn registry() {
             Identities 0a010178ac020181848080808080040101e807000201
             Issued 0b0178ac020181848080808080040101e8070002
             Renewed 0c0178ac020181848080808080040101e807000201010101010101010101010101010101010101010101010101010101010101010202020202020202020202020202020202020202020202020202020202020202
+            Settings 0d010203010401017801010102018184808080808004
+            Work 0e01020301040506070108
+            RateShare 0f01010102
         "#]]
     );
     pin!(

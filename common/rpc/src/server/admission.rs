@@ -1,10 +1,12 @@
 //! Whether a restricted client may be connected.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use eggs_proto::{AdmissionVerdict, ClientIdentity, Time};
 
 use super::ServerState;
+use super::policing::IdentityBuckets;
 use crate::{Handler, Peer};
 
 /// Time between two checks of an open connection.
@@ -26,6 +28,13 @@ impl<H: Handler> ServerState<H> {
         self.handler.admit(identity)
     }
 
+    /// Gives the buckets of an identity its current limits, and returns them.
+    pub(super) fn police(&self, identity: &ClientIdentity) -> Arc<IdentityBuckets> {
+        let buckets = self.policed.of(&identity.name);
+        buckets.set(self.handler.limits(identity));
+        buckets
+    }
+
     /// Waits until the client must be disconnected. Never returns for unrestricted clients.
     pub(super) async fn until_dismissed(&self, peer: &Peer) {
         let Some(identity) = &peer.identity else {
@@ -33,11 +42,12 @@ impl<H: Handler> ServerState<H> {
         };
         loop {
             tokio::time::sleep(CHECK).await;
+            self.police(identity);
             match self.admission(identity) {
                 AdmissionVerdict::Accepted | AdmissionVerdict::NotReady => {}
                 verdict => {
                     let name = &identity.name;
-                    let reason = format_args!("identity {name} is no longer admitted: {verdict}");
+                    let reason = format!("identity {name} is no longer admitted: {verdict}");
                     return self.log.report(peer.address, &reason);
                 }
             }

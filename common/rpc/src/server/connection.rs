@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::inline_policy::InlinePolicy;
+use super::policing::IdentityBuckets;
 use super::request_trace::RequestTrace;
 use super::{AuthenticatedPeer, ServerState};
 use crate::frame_reader::{FrameReader, ReadError};
@@ -34,6 +35,8 @@ pub(super) const GOODBYE: Duration = Duration::from_secs(1);
 struct ServerConnection<H> {
     shared: Arc<ServerState<H>>,
     peer: Peer,
+    /// Only of a restricted client.
+    buckets: Option<Arc<IdentityBuckets>>,
     queue: SendQueue,
     /// Slots for requests in flight.
     slots: Arc<Semaphore>,
@@ -76,6 +79,10 @@ pub(super) async fn serve<H: Handler>(
         .max(1);
     let stall = ms(shared.limits.frame_ms);
     let connection = Arc::new(ServerConnection {
+        buckets: peer
+            .identity
+            .as_deref()
+            .map(|identity| shared.police(identity)),
         shared,
         peer,
         queue: SendQueue::default(),
@@ -143,6 +150,9 @@ impl<H: Handler> ServerConnection<H> {
             let wait = ms(u64::from(header.deadline_ms.min(DEADLINE_MS_MAX)));
             let deadline = Instant::now() + wait;
             self.requests.fetch_add(1, Ordering::Relaxed);
+            if let Some(buckets) = &self.buckets {
+                buckets.admit(&header).await;
+            }
             let length = (header.body_bytes + header.payload_bytes) as usize;
             let memory = take(&self.shared.bytes, self.budget(length)).await;
             let mut request = if reader.buffered() >= length {
@@ -223,8 +233,11 @@ impl<H: Handler> ServerConnection<H> {
             let Peer {
                 program, address, ..
             } = &self.peer;
-            let client = format_args!("{program} at {address}");
-            log_request(&kind, &client, arrived.elapsed());
+            log_request(
+                &kind,
+                &format_args!("{program} at {address}"),
+                arrived.elapsed(),
+            );
         }
     }
 
@@ -233,6 +246,9 @@ impl<H: Handler> ServerConnection<H> {
         if body > BODY_BYTES_MAX as usize || payload > PAYLOAD_BYTES_MAX as usize {
             tracing::error!(kind = ?frame.kind, body, payload, "reply exceeds the limit of a frame");
             return self.abandon();
+        }
+        if let Some(buckets) = &self.buckets {
+            buckets.bytes.charge(payload as u64);
         }
         let trace = frame.trace.within(BODY_BYTES_MAX as usize - body);
         let Answer { body, payload } = reply;

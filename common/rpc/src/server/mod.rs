@@ -3,6 +3,7 @@
 mod admission;
 mod connection;
 mod inline_policy;
+mod policing;
 mod rate_limited_log;
 mod request_trace;
 
@@ -48,6 +49,7 @@ struct ServerState<H> {
     /// Bytes of requests that the server may still take into memory.
     bytes: Arc<Semaphore>,
     log: Arc<RateLimitedLog>,
+    policed: policing::PolicedIdentities,
 }
 
 impl<H: Handler> Server<H> {
@@ -78,6 +80,7 @@ impl<H: Handler> Server<H> {
             connections: Arc::new(Semaphore::new(limits.connections)),
             bytes: Arc::new(Semaphore::new(bytes)),
             log: Arc::default(),
+            policed: Default::default(),
             limits,
         });
         Ok(Self {
@@ -201,7 +204,7 @@ impl<H: Handler> ServerState<H> {
                 accepted.connection.tell_verdict(verdict).await?;
                 if verdict != AdmissionVerdict::Accepted {
                     let name = &identity.name;
-                    let reason = format_args!("identity {name} is not admitted: {verdict}");
+                    let reason = format!("identity {name} is not admitted: {verdict}");
                     self.log.report(address, &reason);
                     return Ok(None);
                 }

@@ -12,8 +12,7 @@ use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::MetaReply;
 use eggs_proto::{
-    AdmissionVerdict, CallError, CallResult, ClientIdentity, GroupId, MessageKind, Refusal,
-    RequestId, decode_request,
+    CallError, CallResult, ClientIdentity, GroupId, MessageKind, Refusal, RequestId, decode_request,
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::{Peer, Reply, Request};
@@ -22,6 +21,7 @@ use eggs_trace::name_request;
 use super::driver::TransactionService;
 use super::pause::{PauseGate, TransactionPause};
 use crate::admission::Admission;
+use crate::audited_change::AuditedChange;
 use crate::fault::FaultBox;
 use crate::metrics::CdcMetrics;
 use crate::router::MessageService;
@@ -53,7 +53,7 @@ impl MessageService for CdcService {
         };
         let answer = match permitted {
             Ok(()) => {
-                let caller = (peer.role, deadline);
+                let caller = (peer, deadline);
                 self.answer(node, caller, &request.body).await
             }
             Err(error) => Err(error),
@@ -68,8 +68,8 @@ impl MessageService for CdcService {
         errors::reply(&answer)
     }
 
-    fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        self.cluster.admit(identity)
+    fn cluster(&self) -> &ClusterClient {
+        &self.cluster
     }
 
     fn audit(&self) -> &AuditLog {
@@ -117,13 +117,20 @@ impl CdcService {
     async fn answer(
         &self,
         node: &Node,
-        (role, deadline): (PeerRole, Instant),
+        (peer, deadline): (&Peer, Instant),
         body: &[u8],
     ) -> CallResult<CdcReply> {
+        let role = peer.role;
         let request: CdcRequest = decode_request(body)?;
         name_request(request.kind());
         let group = node.group(GroupId::CDC).ok_or(CallError::NotHosted)?;
         match request {
+            CdcRequest::Run { id, operation } if self.access.is_auditing() => {
+                group.ready_to_read(deadline).await.map_err(not_read)?;
+                let change = AuditedChange::of_cdc(id, operation.clone());
+                let answer = self.run(&group, (role, deadline), id, operation);
+                Box::pin(change.run((&self.access, peer), None, answer)).await
+            }
             CdcRequest::Run { id, operation } => {
                 self.run(&group, (role, deadline), id, operation).await
             }

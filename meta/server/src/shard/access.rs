@@ -45,7 +45,7 @@ impl ShardService {
             self.metrics.queries.get_or_create(&outcome).inc();
             return answer;
         }
-        match self.answer(node, caller, body).await? {
+        match self.answer_audited(node, peer, caller, body).await? {
             ShardReply::Directory(info) => {
                 let info = self.as_root(identity, info, deadline).await?;
                 Ok(ShardReply::Directory(info))

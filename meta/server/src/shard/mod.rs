@@ -1,6 +1,7 @@
 //! The shard server, `eggsshard`.
 
 mod access;
+mod audit;
 mod change;
 mod disk_shares;
 mod holds;

@@ -7,9 +7,7 @@ use eggs_cluster::access::{AccessWatch, AuditLog};
 use eggs_cluster::{ClusterClient, QuotaWatch};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardCall, ShardReply, ShardRequest};
-use eggs_proto::{
-    AdmissionVerdict, CallError, CallResult, ClientIdentity, GroupId, MessageKind, decode_request,
-};
+use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::{Peer, Reply, Request};
 use eggs_trace::name_request;
@@ -61,6 +59,9 @@ impl MessageService for ShardService {
             deadline: request.deadline.into_std(),
         };
         let answer = match peer.identity.as_deref() {
+            None if self.access.is_auditing() => {
+                Box::pin(self.answer_audited(node, peer, caller, &request.body)).await
+            }
             None => self.answer(node, caller, &request.body).await,
             // In a box, because requests of other clients must not pay for its size.
             Some(identity) => {
@@ -72,8 +73,8 @@ impl MessageService for ShardService {
         errors::reply(&answer)
     }
 
-    fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        self.cluster.admit(identity)
+    fn cluster(&self) -> &ClusterClient {
+        &self.cluster
     }
 
     fn audit(&self) -> &AuditLog {

@@ -25,7 +25,7 @@ macro_rules! asset {
     };
 }
 
-const ASSETS: [EmbeddedFile; 15] = [
+const ASSETS: [EmbeddedFile; 16] = [
     asset!("/", HTML, "index.html"),
     asset!("/style.css", CSS, "style.css"),
     asset!("/favicon.svg", SVG, "favicon.svg"),
@@ -41,6 +41,7 @@ const ASSETS: [EmbeddedFile; 15] = [
     asset!("/files.js", SCRIPT, "files.js"),
     asset!("/inspect.js", SCRIPT, "inspect.js"),
     asset!("/manage.js", SCRIPT, "manage.js"),
+    asset!("/work.js", SCRIPT, "work.js"),
 ];
 
 /// One route per file.

@@ -9,6 +9,7 @@ mod connection_limits;
 mod hardening;
 mod limits;
 mod metrics;
+mod tls;
 mod web;
 
 use std::io;
@@ -19,9 +20,10 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::middleware;
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{any, get};
 use axum::{Json, Router};
 use eggs_console::Console;
+use eggs_rpc::HttpsAcceptor;
 use tokio::net::TcpListener;
 
 use crate::samples::ClusterSample;
@@ -34,6 +36,7 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 pub(crate) struct HttpServer {
     listener: TcpListener,
     local: SocketAddr,
+    tls: Option<(tls::TlsListener, u16)>,
 }
 
 impl HttpServer {
@@ -41,7 +44,24 @@ impl HttpServer {
     pub(crate) async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let local = listener.local_addr()?;
-        Ok(Self { listener, local })
+        Ok(Self {
+            listener,
+            local,
+            tls: None,
+        })
+    }
+
+    /// Also serves with TLS at another address. People can then sign in only there.
+    pub(crate) async fn bind_tls(
+        &mut self,
+        address: SocketAddr,
+        acceptor: Arc<HttpsAcceptor>,
+    ) -> io::Result<()> {
+        let listener = TcpListener::bind(address).await?;
+        let address = listener.local_addr()?;
+        tracing::info!(%address, "serving HTTPS");
+        self.tls = Some((tls::TlsListener::new(listener, acceptor), address.port()));
+        Ok(())
     }
 
     pub(crate) const fn local_addr(&self) -> SocketAddr {
@@ -50,18 +70,32 @@ impl HttpServer {
 
     /// Serves until dropped. Returns only after a fault.
     pub(crate) async fn run(self, web: Arc<HttpContext>, console: Arc<Console>) -> io::Error {
-        let served = axum::serve(
-            connection_limits::GuardedListener::new(self.listener),
-            router(web, console),
-        )
-        .await;
+        let plain = connection_limits::GuardedListener::new(self.listener);
+        let everything = router(web.clone(), console.routes());
+        let served = match self.tls {
+            None => axum::serve(plain, everything).await,
+            Some((tls, port)) => tokio::select! {
+                ended = axum::serve(tls, everything) => ended,
+                ended = axum::serve(plain, router(web, refer_to_tls(port))) => ended,
+            },
+        };
         served
             .err()
             .unwrap_or_else(|| io::Error::other("it ended by itself"))
     }
 }
 
-fn router(web: Arc<HttpContext>, console: Arc<Console>) -> Router {
+/// Stands in for the console without TLS.
+fn refer_to_tls(port: u16) -> Router {
+    let error = format!("sign in with https:// at port {port}");
+    let answer = (
+        StatusCode::FORBIDDEN,
+        Json(serde_json::json!({ "error": error })),
+    );
+    Router::new().route(&format!("{}{{*rest}}", eggs_console::PREFIX), any(answer))
+}
+
+fn router(web: Arc<HttpContext>, console: Router) -> Router {
     Router::new()
         .route("/api/v1/status", get(status))
         .route("/api/v1/map", get(map))
@@ -73,7 +107,7 @@ fn router(web: Arc<HttpContext>, console: Arc<Console>) -> Router {
         .route("/health/cluster", get(cluster))
         .with_state(web)
         .merge(assets::routes())
-        .merge(console.routes())
+        .merge(console)
         .fallback(async || (StatusCode::NOT_FOUND, "not found\n"))
         .layer(middleware::from_fn(hardening::harden))
 }

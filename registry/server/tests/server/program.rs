@@ -36,6 +36,10 @@ impl Options {
     }
 
     fn start(&self, dir: &Path) -> Child {
+        self.command(dir).spawn().unwrap()
+    }
+
+    fn command(&self, dir: &Path) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_eggsshuckle"));
         command
             .arg(format!("--id={}", self.id))
@@ -47,7 +51,7 @@ impl Options {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        command.spawn().unwrap()
+        command
     }
 
     /// Must fail at once; its last line.
@@ -184,4 +188,33 @@ fn a_secret_that_others_can_read_is_not_used() {
     assert_eq!(output.status.code(), Some(1));
     let text = String::from_utf8(output.stderr).unwrap();
     assert!(text.lines().last().unwrap().contains("chmod 600"), "{text}");
+}
+
+#[test]
+fn with_a_certificate_people_sign_in_only_over_tls() {
+    let (dir, options, https) = (TempDir::new().unwrap(), Options::single(), free_address());
+    let run = |line: &str| {
+        let mut shell = Command::new("sh");
+        let output = shell.args(["-c", line]).current_dir(&dir).output().unwrap();
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    run("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test \
+         -addext subjectAltName=IP:127.0.0.1 -keyout key -out chain");
+    let mut command = options.command(dir.path());
+    command
+        .arg(format!("--https={https}"))
+        .args(["--tls-certificate=chain", "--tls-key=key"]);
+    let mut child = command.current_dir(&dir).spawn().unwrap();
+    let get = |url: String| {
+        run(&format!(
+            "curl -m 60 --retry 6 --retry-connrefused --noproxy '*' --cacert chain {url}"
+        ))
+    };
+    let plain = get(format!("http://{}/api/v1/console/session", options.http));
+    let _never_greets = std::net::TcpStream::connect(https);
+    let encrypted = get(format!("https://{https}/api/v1/console/session"));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    assert!(plain.contains("sign in with https://"), "{plain}");
+    assert!(encrypted.contains("sign in first"), "{encrypted}");
 }

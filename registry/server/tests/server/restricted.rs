@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use eggs_cluster::GroupError;
 use eggs_proto::hello::RenewedIdentity;
 use eggs_proto::registry::{RegistryReply, RegistryRequest, SpaceLevel, SpaceReport};
+use eggs_proto::settings::SettingChange;
 use eggs_proto::sign_in::{DashboardRole, DashboardToken, TokenKind};
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
@@ -160,6 +161,14 @@ fn forbidden() -> Vec<RegistryRequest> {
         RegistryRequest::IssueIdentity {
             id: id(14),
             identity: identity(RenewalRule::ByClient),
+        },
+        RegistryRequest::Settings,
+        RegistryRequest::ChangeSetting {
+            id: id(30),
+            change: SettingChange::Limit {
+                identity: "team-a".into(),
+                limits: Default::default(),
+            },
         },
         RegistryRequest::RevokeIdentity {
             id: id(15),

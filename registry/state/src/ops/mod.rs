@@ -1,5 +1,6 @@
 //! One file per command.
 
+mod change_setting;
 mod claim;
 mod issue_identity;
 mod name_successor;
@@ -18,6 +19,8 @@ mod revoke_identity;
 mod set_quota;
 mod set_service_state;
 
+pub(crate) use change_setting::change_setting;
+pub use change_setting::settings;
 pub(crate) use claim::claim;
 pub(crate) use issue_identity::{issue_identity, known as known_identity};
 pub(crate) use name_successor::{LostDirectory, name_successor};

@@ -190,12 +190,18 @@ impl<'a> CSource<'a> {
                 let [a, b] = [0, 1].map(|index| self.format(&items[index], usage));
                 let members = a.member("first") + &b.member("second");
                 let body = a.code("v->first") + &b.code("v->second");
-                self.define(&format!("{}_and_{}", a.name, b.name), &members, &body, usage)
+                self.define(
+                    &format!("{}_and_{}", a.name, b.name),
+                    &members,
+                    &body,
+                    usage,
+                )
             }
             Format::Option(inner) => {
                 let (flag, value) = (self.format(&Format::Bool, usage), self.format(inner, usage));
                 let members = flag.member("is_some") + &value.member("value");
-                let body = flag.code("v->is_some") + "\tif (v->is_some)\n\t" + &value.code("v->value");
+                let body =
+                    flag.code("v->is_some") + "\tif (v->is_some)\n\t" + &value.code("v->value");
                 self.define(&format!("option_{}", value.name), &members, &body, usage)
             }
             Format::Seq(item) => self.list(item, usage),

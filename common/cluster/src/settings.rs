@@ -1,0 +1,27 @@
+//! The settings of the cluster. Servers fetch them when the cluster map changes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_proto::Refusal;
+use eggs_proto::registry::RegistryRequest;
+use eggs_proto::settings::ClusterSettings;
+
+use crate::{ClusterClient, GroupError};
+
+impl ClusterClient {
+    /// Reads the cached settings, which are a second or two old. It needs
+    /// [`ClusterClient::keep_fresh`].
+    pub fn with_settings<T>(&self, read: impl FnOnce(&ClusterSettings) -> T) -> T {
+        read(&self.state.settings.load())
+    }
+
+    pub(crate) async fn refresh_settings(&self, timeout: Duration) -> Result<(), GroupError> {
+        match self.registry(&RegistryRequest::Settings, timeout).await {
+            Ok(settings) => self.state.settings.store(Arc::new(settings)),
+            Err(GroupError::Refused(Refusal::Unsupported)) => {} // an older registry has none
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+}

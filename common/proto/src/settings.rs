@@ -1,0 +1,168 @@
+//! What operators change while the cluster runs: background work, rate limits and audited
+//! directories (ADR 60). The registry keeps the settings, and servers fetch them within two seconds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::work::WorkKind;
+use crate::{IDENTITIES_MAX, InodeId, InvalidArgument, Refusal, Time};
+
+/// Most audited directories.
+pub const AUDITED_MAX: usize = 1000;
+/// Longest pause of background work, in milliseconds: 30 days.
+pub const PAUSE_MS_MAX: u64 = 30 * 24 * 3600 * 1000;
+/// Lowest limit of bytes per second.
+pub const BYTE_RATE_MIN: u64 = 100_000;
+/// Lowest limit of requests per second.
+pub const REQUEST_RATE_MIN: u64 = 10;
+
+/// Rates of a client identity. `None` is unlimited.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RateLimits {
+    /// Requests to shards and the CDC per second.
+    pub requests: Option<u64>,
+    /// Bytes of file content per second, read and written.
+    pub bytes: Option<u64>,
+}
+
+/// How one kind of background work may run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WorkSetting {
+    /// Every pause ends by itself, because a forgotten one would lose data or fill the disks.
+    pub paused_until: Time,
+    /// Limit of each collector. `None` leaves it to the options of `eggsgc`.
+    pub bytes_per_second: Option<u64>,
+}
+
+/// All settings.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClusterSettings {
+    /// Background work that an operator has paused or throttled.
+    pub work: BTreeMap<WorkKind, WorkSetting>,
+    /// Limits by the name of an identity. Its clients share them.
+    pub limits: BTreeMap<String, RateLimits>,
+    /// Servers log every change below these directories.
+    pub audited: BTreeSet<InodeId>,
+}
+
+/// A change of one setting. The position of a variant is its number: append only.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SettingChange {
+    /// Pauses background work.
+    Pause {
+        /// The work.
+        kind: WorkKind,
+        /// For so many milliseconds, at most [`PAUSE_MS_MAX`]; 0 resumes the work.
+        ms: u64,
+    },
+    /// Sets [`WorkSetting::bytes_per_second`].
+    Throttle {
+        /// Work that [moves bytes](WorkKind::has_rate).
+        kind: WorkKind,
+        /// At least [`BYTE_RATE_MIN`].
+        bytes_per_second: Option<u64>,
+    },
+    /// Replaces the limits of an identity.
+    Limit {
+        /// Its name.
+        identity: String,
+        /// At least [`REQUEST_RATE_MIN`] and [`BYTE_RATE_MIN`].
+        limits: RateLimits,
+    },
+    /// Begins to audit a directory.
+    Watch(InodeId),
+    /// Ends that.
+    Unwatch(InodeId),
+}
+
+impl ClusterSettings {
+    /// The limits of an identity.
+    pub fn limits_of(&self, identity: &str) -> RateLimits {
+        self.limits.get(identity).copied().unwrap_or_default()
+    }
+
+    /// Applies a change. Refuses values beyond their limits, and then changes nothing.
+    pub fn apply(&mut self, change: SettingChange, now: Time) -> Result<(), Refusal> {
+        let check = |holds: bool, problem| holds.then_some(()).ok_or(Refusal::Invalid(problem));
+        let at_least = |rate: Option<u64>, least| {
+            check(
+                rate.is_none_or(|rate| rate >= least),
+                InvalidArgument::Range,
+            )
+        };
+        match change {
+            SettingChange::Pause { kind, ms } => {
+                check(ms <= PAUSE_MS_MAX, InvalidArgument::Range)?;
+                let until = if ms == 0 { Time(0) } else { now.plus_ms(ms) };
+                self.work.entry(kind).or_default().paused_until = until;
+            }
+            SettingChange::Throttle {
+                kind,
+                bytes_per_second,
+            } => {
+                check(kind.has_rate(), InvalidArgument::Range)?;
+                at_least(bytes_per_second, BYTE_RATE_MIN)?;
+                self.work.entry(kind).or_default().bytes_per_second = bytes_per_second;
+            }
+            SettingChange::Limit { identity, limits } if limits == RateLimits::default() => {
+                self.limits.remove(&identity);
+            }
+            SettingChange::Limit { identity, limits } => {
+                at_least(limits.requests, REQUEST_RATE_MIN)?;
+                at_least(limits.bytes, BYTE_RATE_MIN)?;
+                let fits =
+                    self.limits.len() < IDENTITIES_MAX || self.limits.contains_key(&identity);
+                check(fits, InvalidArgument::List)?;
+                self.limits.insert(identity, limits);
+            }
+            SettingChange::Watch(dir) => {
+                check(dir.is_directory(), InvalidArgument::Kind)?;
+                let fits = self.audited.len() < AUDITED_MAX || self.audited.contains(&dir);
+                check(fits, InvalidArgument::List)?;
+                self.audited.insert(dir);
+            }
+            SettingChange::Unwatch(dir) => {
+                self.audited.take(&dir).ok_or(Refusal::NotFound)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{InodeKind, ShardId};
+
+    #[test]
+    fn a_refused_change_leaves_no_trace() {
+        let throttle = |kind, rate| SettingChange::Throttle {
+            kind,
+            bytes_per_second: Some(rate),
+        };
+        let limit = |requests, bytes| SettingChange::Limit {
+            identity: "a".into(),
+            limits: RateLimits { requests, bytes },
+        };
+        for change in [
+            SettingChange::Pause {
+                kind: WorkKind::Repair,
+                ms: PAUSE_MS_MAX + 1,
+            },
+            throttle(WorkKind::Repair, 0),
+            throttle(WorkKind::Collect, BYTE_RATE_MIN),
+            limit(Some(0), None),
+            limit(None, Some(1)),
+            SettingChange::Watch(InodeId::new(InodeKind::File, ShardId(1), 2)),
+            SettingChange::Unwatch(InodeId::ROOT),
+        ] {
+            let mut settings = ClusterSettings::default();
+            assert!(
+                settings.apply(change.clone(), Time(5)).is_err(),
+                "{change:?}"
+            );
+            assert_eq!(settings, ClusterSettings::default());
+        }
+    }
+}

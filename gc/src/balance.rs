@@ -1,0 +1,122 @@
+//! Moves blocks from full disks to emptier ones, with the steps of healing.
+//!
+//! A moved block frees its space only when it is collected, some minutes later. So a round moves no
+//! more than its plan says, and the next round waits for that.
+
+use std::cell::Cell;
+
+use eggs_client::{Client, ClientError};
+use eggs_proto::shard::ShardQuery;
+use eggs_proto::{BlockServiceId, Extent, InodeId, Refusal, SHARD_COUNT, ShardId, StorageClass};
+use futures::{StreamExt as _, stream};
+
+use crate::control::WorkControl;
+use crate::healer::{ScrubCluster, extents, files};
+use crate::planning::{BalancePlan, blocks_of};
+
+/// Disks that give blocks away at the same time.
+const DISKS_PARALLEL: usize = 4;
+/// Files per query.
+const PAGE: u32 = 256;
+
+/// Moves this collector's share of the blocks that disks have above the average.
+pub(crate) async fn round(
+    client: &Client,
+    healer: &impl ScrubCluster,
+    work: &WorkControl,
+) -> Result<(), ClientError> {
+    let map = healer.current_map().await?;
+    let shards: Vec<_> = ShardId::all()
+        .filter(|shard| healer.is_mine(*shard))
+        .collect();
+    let plans = [StorageClass::Flash, StorageClass::Hdd].map(|class| BalancePlan::of(&map, class));
+    let mut disks = Vec::new();
+    for plan in &plans {
+        disks.extend(plan.excess.iter().map(|(&source, excess)| FullDisk {
+            client,
+            healer,
+            work,
+            plan,
+            source,
+            left: Cell::new(excess / SHARD_COUNT as u64 * shards.len() as u64),
+        }));
+    }
+    work.left
+        .set(disks.iter().map(|disk| disk.left.get()).sum());
+    let moves = stream::iter(&disks).map(|disk| disk.relieve(&shards));
+    let results: Vec<_> = moves.buffer_unordered(DISKS_PARALLEL).collect().await;
+    results.into_iter().collect()
+}
+
+struct FullDisk<'a, H> {
+    client: &'a Client,
+    healer: &'a H,
+    work: &'a WorkControl,
+    plan: &'a BalancePlan,
+    source: BlockServiceId,
+    /// Bytes that it still has to give away.
+    left: Cell<u64>,
+}
+
+impl<H: ScrubCluster> FullDisk<'_, H> {
+    async fn relieve(&self, shards: &[ShardId]) -> Result<(), ClientError> {
+        for shard in shards {
+            let mut after = None;
+            while self.left.get() > 0 {
+                let query = ShardQuery::FilesOnService {
+                    service: self.source,
+                    after,
+                    limit: PAGE,
+                };
+                let (page, more) = files(self.healer, *shard, query).await?;
+                for file in &page {
+                    self.move_file(*file).await?;
+                }
+                after = page.last().copied().filter(|_| more);
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn move_file(&self, file: InodeId) -> Result<(), ClientError> {
+        let mut next = Some(0);
+        while let Some(offset) = next.filter(|_| self.left.get() > 0) {
+            let (page, more) = extents(self.healer, file, offset).await?;
+            for extent in page.iter().take_while(|_| self.left.get() > 0) {
+                self.move_block(file, extent).await?;
+            }
+            next = page.last().map(Extent::end).filter(|_| more);
+        }
+        Ok(())
+    }
+
+    async fn move_block(&self, file: InodeId, extent: &Extent) -> Result<(), ClientError> {
+        let Some(index) = self
+            .plan
+            .movable(&self.healer.map(), blocks_of(extent), self.source)
+        else {
+            return Ok(());
+        };
+        let bytes = match self
+            .client
+            .move_blocks(file, extent, &[index], &self.plan.avoid)
+            .await
+        {
+            Ok(moved) => moved.bytes,
+            Err(
+                ClientError::Refused(
+                    Refusal::Changed | Refusal::NotFound | Refusal::NoSpace { .. },
+                )
+                | ClientError::Damaged { .. },
+            ) => 0,
+            Err(error) => return Err(error),
+        };
+        let before = self.left.replace(self.left.get().saturating_sub(bytes));
+        self.work.advance(before.min(bytes));
+        self.work.transfer(2 * bytes).await; // read and written
+        Ok(())
+    }
+}

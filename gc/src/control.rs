@@ -1,0 +1,145 @@
+//! Lets operators watch, pause and throttle each kind of background work (ADR 60).
+//!
+//! The collector reports its progress to the registry every second, and gets the settings back.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use eggs_client::{Client, ClientError};
+use eggs_proto::registry::RegistryRequest;
+use eggs_proto::work::{WorkKind, WorkStatus};
+use eggs_proto::{NodeId, Refusal};
+use eggs_rpc::TokenBucket;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::Args;
+use crate::metrics::GcMetrics;
+use crate::planning::{ProgressHistory, WorkSample};
+
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The limit and the counters of one kind of work.
+pub(crate) struct WorkControl {
+    /// The limit from the command line, in bytes per second.
+    default_rate: Option<u64>,
+    pub(crate) limit: TokenBucket,
+    /// The work begins paused, so that a restart does not break the pause of an operator.
+    paused: watch::Sender<bool>,
+    bytes: Cell<u64>,
+    /// See [`eggs_proto::work::WorkProgress::left`].
+    pub(crate) left: Cell<u64>,
+    history: RefCell<ProgressHistory>,
+}
+
+impl WorkControl {
+    /// A limit of 0 is none.
+    pub(crate) fn new(mb_per_second: u64) -> Self {
+        Self {
+            default_rate: (mb_per_second > 0).then(|| mb_per_second.saturating_mul(1_000_000)),
+            limit: TokenBucket::default(),
+            paused: watch::Sender::new(true),
+            bytes: Cell::default(),
+            left: Cell::default(),
+            history: RefCell::default(),
+        }
+    }
+
+    /// Waits for the limit, and counts the bytes.
+    pub(crate) async fn transfer(&self, bytes: u64) {
+        self.limit.take(bytes).await;
+        self.count(bytes);
+    }
+
+    pub(crate) fn count(&self, bytes: u64) {
+        self.bytes.set(self.bytes.get().saturating_add(bytes));
+    }
+
+    /// Notes that so much less is left.
+    pub(crate) fn advance(&self, done: u64) {
+        self.left.set(self.left.get().saturating_sub(done));
+    }
+
+    pub(crate) fn is_paused(&self) -> bool {
+        *self.paused.borrow()
+    }
+
+    /// Runs endless work. A pause drops it at any point, and it begins anew afterwards.
+    pub(crate) async fn run(&self, work: impl AsyncFn()) {
+        let mut paused = self.paused.subscribe();
+        while paused.wait_for(|paused| !paused).await.is_ok() {
+            tokio::select! {
+                biased;
+                _ = paused.wait_for(|paused| *paused) => {}
+                () = Box::pin(work()) => return,
+            }
+        }
+    }
+
+    fn obey(&self, status: Option<&WorkStatus>) {
+        self.limit
+            .set_rate(status.and_then(|status| status.limit).or(self.default_rate));
+        self.paused
+            .send_replace(status.is_some_and(|status| status.paused_ms > 0));
+    }
+}
+
+/// All work of a collector.
+pub(crate) struct WorkControls([WorkControl; WorkKind::ALL.len()]);
+
+impl WorkControls {
+    pub(crate) fn new(args: &Args) -> Self {
+        Self(WorkKind::ALL.map(|kind| {
+            WorkControl::new(match kind {
+                WorkKind::Repair => args.heal_mb_per_s,
+                WorkKind::Balance => args.balance_mb_per_s,
+                WorkKind::Scrub => args.scrub_mb_per_s,
+                WorkKind::Collect => 0,
+            })
+        }))
+    }
+
+    pub(crate) fn of(&self, kind: WorkKind) -> &WorkControl {
+        &self.0[kind as usize]
+    }
+
+    /// Reports and obeys for ever. Without an answer, the last settings stay.
+    pub(crate) async fn report_loop(&self, client: &Client, node: NodeId, metrics: &GcMetrics) {
+        let (client, began) = (client.with_timeout(TIMEOUT), Instant::now());
+        loop {
+            let progress = WorkKind::ALL.map(|kind| {
+                let work = self.of(kind);
+                let sample = WorkSample {
+                    at: began.elapsed(),
+                    bytes: work.bytes.get(),
+                    left: work.left.get(),
+                };
+                let progress = work.history.borrow_mut().note(sample);
+                metrics.progressed(kind, &progress);
+                metrics
+                    .paused
+                    .get_or_create(&[("work", kind.name())])
+                    .set(work.is_paused().into());
+                (kind, progress)
+            });
+            let request = RegistryRequest::ReportWork {
+                node,
+                progress: progress.into(),
+            };
+            match client.registry::<Vec<WorkStatus>>(request).await {
+                Ok(all) => self.obey(&all),
+                Err(ClientError::Refused(Refusal::Unsupported)) => self.obey(&[]), // an older registry
+                Err(error) => tracing::debug!(%error, "the progress was not reported"),
+            }
+            tokio::time::sleep(REPORT_EVERY).await;
+        }
+    }
+
+    fn obey(&self, all: &[WorkStatus]) {
+        for kind in WorkKind::ALL {
+            self.of(kind)
+                .obey(all.iter().find(|status| status.kind == kind));
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Decides which disks give blocks away, so that all disks of a class are about equally full.
+//!
+//! New blocks prefer empty disks anyway. Balancing matters after new disks join a full cluster: a
+//! write needs room in many failure domains, and the new ones alone may be too few.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use eggs_proto::{
+    BlockServiceId, BlockServiceInfo, ClusterMap, ExtentBlock, FailureDomainId, ServiceState,
+    StorageClass,
+};
+
+/// A disk gives blocks away if it is fuller than the average by this share of its size.
+const TOLERANCE: f64 = 0.05;
+
+/// The moves for one storage class.
+#[derive(Debug, Default)]
+pub struct BalancePlan {
+    /// Disks that are too full, with their bytes above the average.
+    pub excess: BTreeMap<BlockServiceId, u64>,
+    /// Disks that take no blocks because they are fuller than the average. The fullest comes first.
+    pub avoid: Vec<BlockServiceId>,
+    /// The failure domains of all other disks.
+    receiving: BTreeSet<FailureDomainId>,
+}
+
+impl BalancePlan {
+    /// Compares the active disks of a class. Space that other programs use does not count.
+    pub fn of(map: &ClusterMap, class: StorageClass) -> Self {
+        let is_active =
+            |disk: &&BlockServiceInfo| disk.class == class && disk.state == ServiceState::Active;
+        let mut disks: Vec<_> = map.services.iter().filter(is_active).collect();
+        let size = |disk: &BlockServiceInfo| disk.used_bytes as f64 + disk.available_bytes as f64;
+        let used: f64 = disks.iter().map(|disk| disk.used_bytes as f64).sum();
+        let average = used / disks.iter().map(|disk| size(disk)).sum::<f64>().max(1.0);
+        let excess = |disk: &BlockServiceInfo| disk.used_bytes as f64 - average * size(disk);
+        disks.sort_by_key(|disk| Reverse(excess(disk) as i64));
+        let mut plan = Self::default();
+        for disk in disks {
+            if excess(disk) < 0.0 {
+                plan.receiving.insert(disk.domain);
+            } else {
+                plan.avoid.push(disk.service);
+            }
+            if excess(disk) > TOLERANCE * size(disk) {
+                plan.excess.insert(disk.service, excess(disk) as u64);
+            }
+        }
+        plan
+    }
+
+    /// The position of the block on `source`, if an emptier disk may take it: one whose failure
+    /// domain has no other block of the extent.
+    pub fn movable(
+        &self,
+        map: &ClusterMap,
+        blocks: &[ExtentBlock],
+        source: BlockServiceId,
+    ) -> Option<u8> {
+        let index = blocks
+            .iter()
+            .position(|block| block.whereabouts() == source)?;
+        let others = blocks.iter().filter(|block| block.service != source);
+        let occupied = others.filter_map(|block| Some(map.service(block.whereabouts())?.domain));
+        u8::try_from(index)
+            .ok()
+            .filter(|_| !self.receiving.is_subset(&occupied.collect()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::{BlockId, BlockState, Checksum, NodeId, ProcessRole, Time};
+
+    use super::*;
+
+    /// Disk `n` is in failure domain `n`, from 1 on. Each has its used bytes and its size.
+    fn map(disks: &[(u64, u64)]) -> ClusterMap {
+        let disk = |(number, &(used_bytes, size)): (u32, &(u64, u64))| BlockServiceInfo {
+            service: BlockServiceId(number.into()),
+            node: NodeId::new(ProcessRole::Blocks, number),
+            domain: FailureDomainId(number),
+            class: StorageClass::Hdd,
+            state: ServiceState::Active,
+            capacity_bytes: size,
+            available_bytes: size - used_bytes,
+            used_bytes,
+            blocks: 1,
+            last_seen: Time(0),
+        };
+        ClusterMap {
+            services: (1..).zip(disks).map(disk).collect(),
+            ..ClusterMap::default()
+        }
+    }
+
+    #[test]
+    fn only_disks_well_above_the_average_give_blocks_away() {
+        let map = map(&[(520, 1000), (900, 1000), (580, 2000)]);
+        let plan = BalancePlan::of(&map, StorageClass::Hdd);
+        assert_eq!(plan.excess, [(BlockServiceId(2), 400)].into());
+        assert_eq!(plan.avoid, [2, 1].map(BlockServiceId));
+        assert!(BalancePlan::of(&map, StorageClass::Flash).excess.is_empty());
+
+        let block = |service| ExtentBlock {
+            block: BlockId(service),
+            service: BlockServiceId(service),
+            checksum: Checksum(0),
+            state: BlockState::Stored,
+        };
+        let movable = |on: [u64; 2]| plan.movable(&map, &on.map(block), BlockServiceId(2));
+        assert_eq!(movable([1, 2]), Some(1));
+        assert_eq!(movable([2, 3]), None, "the only emptier domain has a block");
+        assert_eq!(movable([1, 3]), None);
+    }
+}

@@ -1,0 +1,167 @@
+//! Changes in audited directories (ADR 60).
+//!
+//! **Invariant:** the leader logs a change before it proposes it. So a crash of the leader hides no
+//! change. A second line follows if the group refuses it.
+
+use eggs_cluster::access::{AccessWatch, AuditLog};
+use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::shard::{PublishTarget, ShardChange as C};
+use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId};
+use eggs_rpc::Peer;
+use serde_json::json;
+
+/// A change that users can see.
+pub(crate) struct AuditedChange {
+    id: RequestId,
+    verb: &'static str,
+    /// The names that it changes, the old one first.
+    names: Vec<EntryName>,
+    /// The inode whose attributes it changes.
+    pub(crate) inode: Option<InodeId>,
+}
+
+impl AuditedChange {
+    /// Returns `None` for changes of transient files, and for the steps of servers.
+    pub(crate) fn of_shard(id: RequestId, change: &C) -> Option<Self> {
+        let named = |verb, dir, names: &[&Name]| {
+            let names = names.iter().map(|&name| EntryName {
+                dir,
+                name: name.clone(),
+            });
+            Some(Self {
+                id,
+                verb,
+                names: names.collect(),
+                inode: None,
+            })
+        };
+        let of_inode = |verb, inode| {
+            Some(Self {
+                id,
+                verb,
+                names: Vec::new(),
+                inode: Some(inode),
+            })
+        };
+        match change {
+            C::Publish(publish) => match &publish.target {
+                PublishTarget::Name { dir, name, .. }
+                | PublishTarget::Version { dir, name, .. }
+                | PublishTarget::Content { dir, name, .. } => named("write", *dir, &[name]),
+            },
+            C::CreateFile(file) => named("write", file.dir, &[&file.name]),
+            C::Symlink(link) => named("symlink", link.dir, &[&link.name]),
+            C::Unlink(file) => named("unlink", file.dir, &[&file.name]),
+            C::AddName(link) => named("link", link.dir, &[&link.source, &link.name]),
+            C::Rename(file) => named("rename", file.dir, &[&file.source, &file.target]),
+            C::Undelete(file) => named("undelete", file.dir, &[&file.name]),
+            C::SetAttributes(change) => of_inode("setattr", change.inode),
+            C::SetXattr(change) => of_inode("setxattr", change.inode),
+            C::RemoveXattr(change) => of_inode("removexattr", change.inode),
+            C::SetPolicy(change) => of_inode("setpolicy", change.dir),
+            C::ClearPolicy(change) => of_inode("clearpolicy", change.dir),
+            C::CreateTransient(_)
+            | C::CreateWithExtent(_)
+            | C::Reserve(_)
+            | C::ReserveName(_)
+            | C::ShareExtents(_)
+            | C::AddInline(_)
+            | C::AddHole(_)
+            | C::AddExtent(_)
+            | C::ReplaceBlocks(_)
+            | C::CertifyExtent(_)
+            | C::KeepAlive(_)
+            | C::Scrap(_)
+            | C::DestroyTransient(_)
+            | C::CollectSnapshot(_)
+            | C::BeginCollect(_)
+            | C::ScrapForeign(_)
+            | C::RemoveDirectory(_)
+            | C::GarbageErased(_)
+            | C::CreateDirectory(_)
+            | C::AbandonDirectory(_)
+            | C::LinkDirectory(_)
+            | C::LockDentry(_)
+            | C::ReleaseDentry(_)
+            | C::DetachDirectory(_)
+            | C::SettleDirectory(_)
+            | C::ReviveDirectory(_)
+            | C::LockVersion(_)
+            | C::RestoreDentry(_)
+            | C::Repair(_)
+            | C::ReportTrees(_)
+            | C::SettleTrees(_)
+            | C::AdvanceTime(_)
+            | C::BeginHeal(_)
+            | C::FinishHeal(_)
+            | C::AddReference(_)
+            | C::DropReference(_)
+            | C::ReportReferences(_)
+            | C::SettleReferences(_) => None,
+        }
+    }
+
+    pub(crate) fn of_cdc(id: RequestId, operation: CdcOperation) -> Self {
+        let (verb, names) = match operation {
+            CdcOperation::MakeDirectory { entry, .. } => ("mkdir", vec![entry]),
+            CdcOperation::RemoveDirectory { entry } => ("rmdir", vec![entry]),
+            CdcOperation::UndeleteDirectory { entry, .. } => ("undelete", vec![entry]),
+            CdcOperation::Rename { source, target, .. } => ("rename", vec![source, target]),
+            CdcOperation::Link { source, target, .. } => ("link", vec![source, target]),
+        };
+        Self {
+            id,
+            verb,
+            names,
+            inode: None,
+        }
+    }
+
+    /// Runs the change, and logs it if one of its directories is audited. `holder` is the directory
+    /// of its inode. A change without a known directory is always logged.
+    pub(crate) async fn run<T>(
+        self,
+        (access, peer): (&AccessWatch, &Peer),
+        holder: Option<InodeId>,
+        answer: impl Future<Output = CallResult<T>>,
+    ) -> CallResult<T> {
+        let dirs: Vec<_> = self
+            .names
+            .iter()
+            .map(|entry| entry.dir)
+            .chain(holder)
+            .collect();
+        let mut is_audited = dirs.is_empty();
+        for dir in &dirs {
+            is_audited = is_audited || access.is_audited(*dir).await;
+        }
+        if !is_audited {
+            return answer.await;
+        }
+        let names = self.names.iter().map(|entry| shown(&entry.name));
+        let mut line = json!({
+            "event": "change",
+            "id": format!("{:x}-{}", self.id.client, self.id.sequence),
+            "change": self.verb,
+            "directories": dirs,
+            "names": names.collect::<Vec<_>>(),
+            "inode": self.inode,
+        });
+        AuditLog::watched(peer, line.clone());
+        let answer = answer.await;
+        if let Err(CallError::Refused(refusal)) = &answer {
+            line["refusal"] = json!(refusal.to_string());
+            AuditLog::watched(peer, line);
+        }
+        answer
+    }
+}
+
+/// A name as text. Different names stay different, and none can disturb a terminal.
+fn shown(name: &Name) -> String {
+    let chunks = name.as_bytes().utf8_chunks();
+    chunks.fold(String::new(), |text, chunk| {
+        let (valid, invalid) = (chunk.valid().escape_debug(), chunk.invalid().escape_ascii());
+        format!("{text}{valid}{invalid}")
+    })
+}
