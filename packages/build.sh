@@ -10,7 +10,7 @@ out=$(realpath "$3")
 root=$(realpath "$(dirname "$0")/..")
 # The programs of each package, with the sections of their manual pages.
 SERVER='eggsblocks.8 eggscdc.8 eggsgc.8 eggsrun.1 eggsshard.8 eggsshuckle.8'
-CLIENT='eggscli.1 eggsfuse.8'
+CLIENT='eggscli.1 eggsfuse.8 eggss3.8'
 
 for page in $SERVER $CLIENT; do
     if ! [ -x "$programs/${page%.*}" ]; then

@@ -42,6 +42,8 @@ for part in "$@"; do
         need /usr/lib/python3/dist-packages/h5py python3-h5py
         need /usr/lib/python3/dist-packages/boto3 python3-boto3
         need rclone rclone
+        need openssl openssl
+        need curl curl
         need promtool prometheus
         ;;
     # The kernel client and its guest.
@@ -68,6 +70,11 @@ for part in "$@"; do
     python)
         python3 -c 'import ensurepip' 2>/dev/null || missing="$missing python3 python3-venv"
         need clang clang
+        ;;
+    # Lance, in `make tables-test`.
+    tables)
+        need protoc protobuf-compiler
+        need /usr/include/google/protobuf/any.proto libprotobuf-dev
         ;;
     applications)
         need aria2c aria2

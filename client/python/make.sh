@@ -32,16 +32,18 @@ wheel)
     shift
     wheel "$@"
     ;;
-test)
+test | install)
+    verb=$1
     shift
     wheel
     tests=$CARGO_TARGET_DIR/python-tests
     environment "$tests" -r tests/requirements.txt
     "$tests/bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$wheels"/*.whl
+    [ "$verb" = test ] || exit 0
     exec "$tests/bin/python" -P -m pytest -q -p no:cacheprovider "$@"
     ;;
 *)
-    echo "usage: make.sh wheel|test" >&2
+    echo "usage: make.sh wheel|install|test" >&2
     exit 2
     ;;
 esac

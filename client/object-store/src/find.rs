@@ -51,45 +51,6 @@ impl ObjectTree {
         FoundObject::of(key.to_string(), &dentry).ok_or_else(missing)
     }
 
-    /// The object that has a key, or had it and is still kept. `NotFound` for a version of another
-    /// key.
-    pub async fn find_version(
-        &self,
-        key: &ObjectKey,
-        version: ObjectVersion,
-    ) -> Result<FoundObject, ObjectError> {
-        match self.find(key).await {
-            Ok(current) if current.version == version => return Ok(current),
-            Ok(_) | Err(ObjectError::NotFound { .. }) => {}
-            Err(error) => return Err(error),
-        }
-        let missing = || ObjectError::NotFound {
-            key: key.to_string(),
-        };
-        let dir = self.directory(key.directories()).await;
-        let dir = dir.map_err(failed(key))?.ok_or_else(missing)?;
-        let old = self.client.history(dir, key.name()).await;
-        let old = old.map_err(failed(key))?;
-        let old = old
-            .into_iter()
-            .rev()
-            .find(|old| old.owned && !old.collecting && old.inode == version.inode);
-        let old = old.ok_or_else(missing)?;
-        let attributes = match self.client.stat(old.inode).await {
-            Err(error) if error.is_not_found() => return Err(missing()), // collected meanwhile
-            found => found.map_err(failed(key))?,
-        };
-        let dentry = Dentry {
-            inode: old.inode,
-            created: old.key.created,
-            attributes: Some(attributes),
-        };
-        let found = FoundObject::of(key.to_string(), &dentry);
-        found
-            .filter(|found| found.version == version)
-            .ok_or_else(missing)
-    }
-
     /// Opens the content of an object.
     pub async fn read(&self, object: &FoundObject) -> Result<Arc<FileReader>, ObjectError> {
         match self.client.open(object.version.inode).await {

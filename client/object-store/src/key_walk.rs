@@ -13,7 +13,7 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use crate::key::names;
 use crate::object_error::failed;
-use crate::ordered_names::{NameRange, OrderedNames, text_of};
+use crate::ordered_names::{KeyScope, NameRange, OrderedNames, text_of};
 use crate::{FoundObject, ObjectError, ObjectTree};
 
 /// Entries of a directory that are looked into at the same time.
@@ -62,6 +62,7 @@ impl KeyEntry {
 pub struct KeyWalk {
     tree: ObjectTree,
     mode: PrefixMode,
+    scope: KeyScope,
     /// The directories on the way down.
     levels: Vec<WalkLevel>,
 }
@@ -110,6 +111,7 @@ impl ObjectTree {
         Ok(KeyWalk {
             tree: self.clone(),
             mode,
+            scope: KeyScope::Current,
             levels: top.into_iter().collect(),
         })
     }
@@ -131,6 +133,16 @@ impl WalkLevel {
 }
 
 impl KeyWalk {
+    /// Also lists deleted objects, each as its last version that is kept. Call it before the first
+    /// entry.
+    #[must_use]
+    pub fn with_deleted(self) -> Self {
+        Self {
+            scope: KeyScope::Kept,
+            ..self
+        }
+    }
+
     /// The next entry; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
         while let Some(level) = self.levels.last_mut() {
@@ -153,13 +165,16 @@ impl KeyWalk {
         let Some(level) = self.levels.last_mut() else {
             return Ok(false);
         };
-        let entries = level.names.take(&self.tree.client, AHEAD).await?;
+        let entries = level
+            .names
+            .take(&self.tree.client, self.scope, AHEAD)
+            .await?;
         if entries.is_empty() {
             return Ok(false);
         }
         let looks = entries.into_iter().map(|entry| {
             let place = (level.path.as_str(), level.after.as_str());
-            look_into(&self.tree, self.mode, place, entry)
+            look_into(&self.tree, (self.mode, self.scope), place, entry)
         });
         let found: Vec<Option<ReadyEntry>> =
             stream::iter(looks).buffered(AHEAD).try_collect().await?;
@@ -171,7 +186,7 @@ impl KeyWalk {
 /// What an entry of a directory is to a listing. `after` is relative to the directory.
 async fn look_into(
     tree: &ObjectTree,
-    mode: PrefixMode,
+    (mode, scope): (PrefixMode, KeyScope),
     (path, after): (&str, &str),
     mut entry: ListEntry,
 ) -> Result<Option<ReadyEntry>, ClientError> {
@@ -197,29 +212,35 @@ async fn look_into(
         (PrefixMode::Open, after) => {
             let after = after.unwrap_or_default().to_owned();
             let mut level = WalkLevel::new(inode, path, String::new(), after);
-            level.names.prepare(&tree.client).await?;
+            level.names.prepare(&tree.client, scope).await?;
             Ok(Some(ReadyEntry::Directory(level)))
         }
-        (PrefixMode::Rolled, None) => {
+        (PrefixMode::Rolled, None) if scope == KeyScope::Current => {
             let shown = tree.has_objects(inode).await?;
             Ok(shown.then_some(ReadyEntry::Entry(KeyEntry::Prefix(path))))
         }
         // The listing goes on behind it.
         (PrefixMode::Rolled, Some("")) => Ok(None),
-        (PrefixMode::Rolled, Some(after)) => {
+        (PrefixMode::Rolled, after) => {
+            let after = after.unwrap_or_default();
             let level = WalkLevel::new(inode, path.clone(), String::new(), after.to_owned());
-            let shown = has_next(tree, level).await?;
+            let shown = has_next(tree, scope, level).await?;
             Ok(shown.then_some(ReadyEntry::Entry(KeyEntry::Prefix(path))))
         }
     }
 }
 
 /// Whether there is an object in a directory after a key.
-fn has_next(tree: &ObjectTree, level: WalkLevel) -> BoxFuture<'_, Result<bool, ClientError>> {
+fn has_next(
+    tree: &ObjectTree,
+    scope: KeyScope,
+    level: WalkLevel,
+) -> BoxFuture<'_, Result<bool, ClientError>> {
     async move {
         let mut walk = KeyWalk {
             tree: tree.clone(),
             mode: PrefixMode::Open,
+            scope,
             levels: vec![level],
         };
         match walk.next().await {

@@ -25,8 +25,7 @@
 //! |---|---|
 //! | key `a/b/c` | file `c` in the directory `a/b`; missing directories are made |
 //! | prefix without objects | empty directory: it is not shown, and an object may take its name |
-//! | ETag and version | inode and size: the content of an inode changes once at most, when an empty
-//! file is filled |
+//! | ETag and version | inode and size: only an empty inode can get other content |
 //! | attributes | extended attributes, see [`ObjectTree::properties`] |
 //! | old versions | snapshots, kept as the directory's policy says |
 //!
@@ -52,6 +51,7 @@ mod remove;
 mod store;
 mod subtrees;
 mod uploads;
+mod versions;
 
 pub use copy::CopyProperties;
 pub use find::FoundObject;
@@ -62,4 +62,5 @@ pub use object_tree::{ObjectOwner, ObjectTree};
 pub use object_version::ObjectVersion;
 pub use object_writer::{ObjectWriter, PutCondition};
 pub use store::EggsStore;
-pub use uploads::{PART_NUMBER_MAX, PartWriter, UploadId, UploadedPart};
+pub use uploads::{OpenUpload, PART_NUMBER_MAX, PartWriter, UploadId, UploadedPart};
+pub use versions::ObjectHistory;

@@ -8,10 +8,11 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::shard::ListEntry;
+use eggs_proto::shard::{Dentry, ListEntry};
 use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
 
 use crate::RESERVED_NAME;
+use crate::versions::is_kept_object;
 
 /// Names kept the first time a directory is gone through, and at most.
 const KEPT_MIN: usize = 1 << 10;
@@ -31,6 +32,15 @@ impl NameRange {
         let leads_there = sorted.ends_with('/') && self.after.starts_with(sorted);
         sorted.starts_with(&self.begin) && (sorted > self.after.as_str() || leads_there)
     }
+}
+
+/// Which keys a listing has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeyScope {
+    /// Those of objects.
+    Current,
+    /// Also those that have only old versions.
+    Kept,
 }
 
 /// The names of a directory in the order of keys.
@@ -58,6 +68,37 @@ struct FirstNames<'a> {
 }
 
 impl FirstNames<'_> {
+    /// The newest version of a name comes last, and replaces the others.
+    async fn meet_old_versions(
+        &mut self,
+        client: &Client,
+        dir: InodeId,
+    ) -> Result<(), ClientError> {
+        let mut after = None;
+        loop {
+            let page = match client.snapshots(dir, after, LIST_ENTRIES_MAX).await {
+                Err(error) if error.is_not_found() => return Ok(()),
+                page => page?,
+            };
+            after = page.snapshots.last().map(|old| old.key.clone());
+            for old in page.snapshots.into_iter().filter(is_kept_object) {
+                let dentry = Dentry {
+                    inode: old.inode,
+                    created: old.key.created,
+                    attributes: None,
+                };
+                self.meet(ListEntry {
+                    hash: old.key.hash,
+                    name: old.key.name,
+                    dentry,
+                });
+            }
+            if !page.more || after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
     fn meet(&mut self, entry: ListEntry) {
         let Some(sorted) = sorted_by(&entry) else {
             return;
@@ -90,19 +131,27 @@ impl OrderedNames {
     pub(crate) async fn take(
         &mut self,
         client: &Client,
+        scope: KeyScope,
         count: usize,
     ) -> Result<Vec<ListEntry>, ClientError> {
-        self.prepare(client).await?;
+        self.prepare(client, scope).await?;
         let count = count.min(self.ready.len());
         Ok(self.ready.drain(..count).map(|(_, entry)| entry).collect())
     }
 
     /// Goes through the directory if no name is ready.
-    pub(crate) async fn prepare(&mut self, client: &Client) -> Result<(), ClientError> {
+    pub(crate) async fn prepare(
+        &mut self,
+        client: &Client,
+        scope: KeyScope,
+    ) -> Result<(), ClientError> {
         if !self.ready.is_empty() || !self.more {
             return Ok(());
         }
         let mut first = self.pass();
+        if scope == KeyScope::Kept {
+            first.meet_old_versions(client, self.dir).await?;
+        }
         let mut after = None;
         loop {
             let page = match client.list(self.dir, after, LIST_ENTRIES_MAX).await {

@@ -31,9 +31,15 @@ pub struct Arguments {
     /// docs/use/s3.md
     #[arg(long, value_name = "FILE")]
     pub keys: PathBuf,
-    /// Where to listen, without TLS
+    /// Where to listen
     #[arg(long, default_value = "127.0.0.1:9000")]
     pub listen: SocketAddr,
+    /// Serve HTTPS with this chain of certificates, as PEM. A new one is used within a minute
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    pub tls_certificate: Option<PathBuf>,
+    /// Its private key, as PEM
+    #[arg(long, value_name = "FILE", requires = "tls_certificate")]
+    pub tls_key: Option<PathBuf>,
     /// Most connections at the same time; further ones wait
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub connections: u32,

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use eggs_rpc::HttpsAcceptor;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use hyper_util::server::graceful::GracefulShutdown;
+use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use s3s::service::S3Service;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
@@ -48,7 +50,12 @@ impl HttpListener {
     }
 
     /// Serves until asked to stop, and then what is under way.
-    pub async fn run(self, service: S3Service, stop: CancellationToken) {
+    pub async fn run(
+        self,
+        service: S3Service,
+        tls: Option<Arc<HttpsAcceptor>>,
+        stop: CancellationToken,
+    ) {
         let graceful = GracefulShutdown::new();
         loop {
             let accepted = tokio::select! {
@@ -59,12 +66,13 @@ impl HttpListener {
                 sleep(PAUSE).await;
                 continue;
             };
-            let mut http = hyper::server::conn::http1::Builder::new();
-            http.timer(TokioTimer::new())
-                .header_read_timeout(HEADERS_MAX);
-            let service = TracedService(service.clone());
-            let connection = http.serve_connection(TokioIo::new(stream), service);
-            let connection = graceful.watch(connection);
+            let (service, watcher, tls) = (service.clone(), graceful.watcher(), tls.clone());
+            let connection = async move {
+                match tls {
+                    Some(tls) => serve(tls.accept(stream).await?, service, watcher).await,
+                    None => serve(stream, service, watcher).await,
+                }
+            };
             tokio::spawn(async move {
                 if let Err(error) = connection.await {
                     tracing::debug!(%error, "a connection ended early");
@@ -90,4 +98,16 @@ impl HttpListener {
             }
         }
     }
+}
+
+async fn serve(
+    stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+    service: S3Service,
+    watcher: Watcher,
+) -> anyhow::Result<()> {
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new())
+        .header_read_timeout(HEADERS_MAX);
+    let connection = http.serve_connection(TokioIo::new(stream), TracedService(service));
+    Ok(watcher.watch(connection).await?)
 }

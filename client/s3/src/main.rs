@@ -27,6 +27,7 @@ use clap::Parser as _;
 use eggs_object_store::{ObjectOwner, ObjectTree};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics, shutdown_signal};
+use eggs_rpc::HttpsAcceptor;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::S3ServiceBuilder;
 
@@ -79,6 +80,12 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
         tokio::spawn(server.run(routes, stop.clone()));
     }
     let keys = AccessKeys::new(access_file::read(&arguments.keys)?)?;
+    let tls = match (&arguments.tls_certificate, &arguments.tls_key) {
+        (Some(chain), Some(key)) => Some(Arc::new(
+            HttpsAcceptor::load(chain, key).context("TLS needs PEM files without a password")?,
+        )),
+        _ => None,
+    };
     let client = tokio::select! {
         client = arguments.connect() => client?,
         () = stop.cancelled() => return Ok(()),
@@ -107,6 +114,6 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
     service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
     health.set_ready();
     tracing::info!(address = %listener.address(), root = arguments.root, "serving S3");
-    listener.run(service.build(), stop).await;
+    listener.run(service.build(), tls, stop).await;
     Ok(())
 }

@@ -12,10 +12,11 @@ use s3s::dto::{
     DeleteBucketOutput, DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput,
     DeleteObjectsOutput, GetBucketLocationInput, GetBucketLocationOutput, GetBucketVersioningInput,
     GetBucketVersioningOutput, GetObjectInput, GetObjectOutput, HeadBucketInput, HeadBucketOutput,
-    HeadObjectInput, HeadObjectOutput, ListBucketsInput, ListBucketsOutput, ListObjectsInput,
-    ListObjectsOutput, ListObjectsV2Input, ListObjectsV2Output, ListPartsInput, ListPartsOutput,
-    PutObjectInput, PutObjectOutput, UploadPartCopyInput, UploadPartCopyOutput, UploadPartInput,
-    UploadPartOutput,
+    HeadObjectInput, HeadObjectOutput, ListBucketsInput, ListBucketsOutput,
+    ListMultipartUploadsInput, ListMultipartUploadsOutput, ListObjectVersionsInput,
+    ListObjectVersionsOutput, ListObjectsInput, ListObjectsOutput, ListObjectsV2Input,
+    ListObjectsV2Output, ListPartsInput, ListPartsOutput, PutObjectInput, PutObjectOutput,
+    UploadPartCopyInput, UploadPartCopyOutput, UploadPartInput, UploadPartOutput,
 };
 use s3s::{S3, S3Request, S3Response, S3Result};
 
@@ -85,6 +86,8 @@ serve! {
     get_bucket_versioning: GetBucketVersioningInput => GetBucketVersioningOutput, bucket_versioning;
     list_objects: ListObjectsInput => ListObjectsOutput, list_first;
     list_objects_v2: ListObjectsV2Input => ListObjectsV2Output, list_second;
+    list_object_versions: ListObjectVersionsInput => ListObjectVersionsOutput, list_versions;
+    list_multipart_uploads: ListMultipartUploadsInput => ListMultipartUploadsOutput, list_uploads;
     get_object: GetObjectInput => GetObjectOutput, read_object;
     head_object: HeadObjectInput => HeadObjectOutput, describe_object;
     put_object: PutObjectInput => PutObjectOutput, write_object;

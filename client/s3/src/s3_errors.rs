@@ -42,6 +42,7 @@ fn failure(error: &ClientError) -> S3ErrorCode {
             tracing::warn!(%error, "EggsFS is full");
             S3ErrorCode::ServiceUnavailable
         }
+        errno::EACCES | errno::EPERM => S3ErrorCode::AccessDenied,
         errno::EDQUOT => quota_exceeded(),
         errno::EBUSY => S3ErrorCode::SlowDown,
         errno::EFBIG => S3ErrorCode::EntityTooLarge,

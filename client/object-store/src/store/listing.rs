@@ -39,10 +39,10 @@ impl EggsStore {
                 }
             };
             while let Some(entry) = walk.next().await.map_err(store_error)? {
-                if let KeyEntry::Object(object) = entry
-                    && let Some(meta) = meta_of(&object)
-                {
-                    return Ok(Some((meta, ListProgress::Walking(walk))));
+                if let KeyEntry::Object(object) = entry {
+                    if let Some(meta) = meta_of(&object) {
+                        return Ok(Some((meta, ListProgress::Walking(walk))));
+                    }
                 }
             }
             Ok(None)

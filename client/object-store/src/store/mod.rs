@@ -5,6 +5,8 @@ mod get;
 mod in_order;
 mod listing;
 mod parts;
+#[cfg(feature = "object_store_0_13")]
+mod version_0_13;
 
 use std::fmt;
 use std::ops::Range;

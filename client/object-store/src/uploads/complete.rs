@@ -8,7 +8,7 @@ use eggs_proto::{AttributeChange, InodeId, InodeKind, LIST_ENTRIES_MAX, Name, Ti
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::Attributes;
 
-use super::{UploadId, UploadIntent, UploadedPart, parse_name};
+use super::{OpenUpload, UploadId, UploadIntent, UploadedPart, parse_name};
 use crate::object_error::failed;
 use crate::properties::{attributes_of, xattrs_of};
 use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, PutCondition};
@@ -115,6 +115,19 @@ impl ObjectTree {
         Ok(parts.into_values().collect())
     }
 
+    /// The open uploads of this tree, by key and id. It reads the uploads of all buckets.
+    pub async fn open_uploads(&self) -> Result<Vec<OpenUpload>, ObjectError> {
+        let spools = self.all_spools().await.map_err(failed(self))?;
+        let each = stream::iter(spools).map(|spool| self.uploads_in(spool));
+        let mut uploads = each
+            .buffer_unordered(IN_FLIGHT)
+            .try_concat()
+            .await
+            .map_err(failed(self))?;
+        uploads.sort();
+        Ok(uploads)
+    }
+
     /// Removes what was uploaded before a time and did not become an object. Returns the number of
     /// files.
     pub async fn expire_uploads(&self, before: Time) -> Result<usize, ObjectError> {
@@ -145,15 +158,39 @@ impl ObjectTree {
             Err(error) if error.is_not_found() => return Err(missing()),
             found => found.map_err(failed(key))?,
         };
-        let reader = self.client.open(found.inode).await.map_err(failed(key))?;
-        let described = reader.read_at(0, INTENT_BYTES_MAX).await;
-        let described = described.map_err(failed(key))?;
-        let intent: UploadIntent = serde_json::from_slice(&described).map_err(|_| missing())?;
+        let intent = self.intent(found.inode).await;
+        let intent = intent.map_err(failed(key))?.ok_or_else(missing)?;
         // The id is no permission for another key.
         if intent.tree != self.root.get() || intent.key != key.as_str() {
             return Err(missing());
         }
         Ok((spool, attributes_of(intent.xattrs)))
+    }
+
+    /// `None` if the file is gone or describes no upload.
+    async fn intent(&self, file: InodeId) -> Result<Option<UploadIntent>, ClientError> {
+        let reader = match self.client.open(file).await {
+            Err(error) if error.is_not_found() => return Ok(None),
+            opened => opened?,
+        };
+        Ok(serde_json::from_slice(&reader.read_at(0, INTENT_BYTES_MAX).await?).ok())
+    }
+
+    async fn uploads_in(&self, spool: InodeId) -> Result<Vec<OpenUpload>, ClientError> {
+        let mut uploads = Vec::new();
+        for entry in self.spooled(spool).await? {
+            let Some((id, None)) = parse_name(&entry.name) else {
+                continue;
+            };
+            let intent = self.intent(entry.dentry.inode).await?;
+            let mine = intent.filter(|intent| intent.tree == self.root.get());
+            uploads.extend(mine.map(|intent| OpenUpload {
+                key: intent.key,
+                id,
+                began: entry.dentry.created,
+            }));
+        }
+        Ok(uploads)
     }
 
     async fn check_part(

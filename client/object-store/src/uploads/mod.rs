@@ -12,7 +12,7 @@ mod spool;
 use std::fmt;
 use std::str::FromStr;
 
-use eggs_proto::{Name, ShardId};
+use eggs_proto::{Name, ShardId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::{ObjectError, ObjectKey, ObjectVersion};
@@ -29,6 +29,17 @@ pub struct UploadId {
     /// Where its parts are.
     shard: ShardId,
     random: u128,
+}
+
+/// An upload that is neither completed nor given up.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OpenUpload {
+    /// The key of its object.
+    pub key: String,
+    /// The upload.
+    pub id: UploadId,
+    /// When it began.
+    pub began: Time,
 }
 
 /// A part of an upload.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use eggs_client::ClientError;
 use eggs_proto::{
-    InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Policy, Refusal, ShardId, SnapshotPolicy,
+    InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Policy, Refusal, ShardId, SnapshotPolicy, Time,
 };
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
@@ -29,19 +29,20 @@ impl SpoolDirectories {
         known.get(&shard).copied()
     }
 
-    fn learn(&self, found: impl Iterator<Item = InodeId>) {
-        let mut known = self.0.lock();
-        known.extend(found.map(|dir| (dir.shard(), dir)));
+    /// A shard may have several directories. All processes must use the same one, so they take the
+    /// one that got its name first.
+    fn learn(&self, mut found: Vec<(Time, InodeId)>) {
+        found.sort_unstable();
+        *self.0.lock() = found
+            .into_iter()
+            .rev()
+            .map(|(_, dir)| (dir.shard(), dir))
+            .collect();
     }
 
     pub(super) fn forget(&self, shard: ShardId) {
         let mut known = self.0.lock();
         known.remove(&shard);
-    }
-
-    fn all(&self) -> Vec<InodeId> {
-        let known = self.0.lock();
-        known.values().copied().collect()
     }
 }
 
@@ -51,18 +52,35 @@ impl ObjectTree {
         if let Some(dir) = self.spools.get(shard) {
             return Ok(Some(dir));
         }
-        let name = Name::new(RESERVED_NAME)?;
-        match self.client.lookup(self.home, &name).await {
-            Err(error) if error.is_not_found() => return Ok(None),
-            found => self.learn_spools(found?.inode).await?,
-        }
+        self.all_spools().await?;
         Ok(self.spools.get(shard))
     }
 
-    /// All spools.
+    /// Lists all spools, and remembers the one of each shard.
     pub(super) async fn all_spools(&self) -> Result<Vec<InodeId>, ClientError> {
-        self.known_spool(ShardId(0)).await?;
-        Ok(self.spools.all())
+        let home = match self
+            .client
+            .lookup(self.home, &Name::new(RESERVED_NAME)?)
+            .await
+        {
+            Err(error) if error.is_not_found() => return Ok(Vec::new()),
+            found => found?.inode,
+        };
+        let (mut found, mut after) = (Vec::new(), None);
+        loop {
+            let page = self.client.list(home, after, LIST_ENTRIES_MAX).await?;
+            after = page.cursor().filter(|_| page.more);
+            let entries = page
+                .entries
+                .iter()
+                .map(|entry| (entry.dentry.created, entry.dentry.inode));
+            found.extend(entries.filter(|(_, inode)| inode.is_directory()));
+            if after.is_none() {
+                let all = found.iter().map(|(_, dir)| *dir).collect();
+                self.spools.learn(found);
+                return Ok(all);
+            }
+        }
     }
 
     /// The spool on a shard, which is made unless it is there.
@@ -82,35 +100,24 @@ impl ObjectTree {
             keep_ms: Some(0),
             keep_versions: Some(0),
         });
-        self.client.set_policy(home, policy).await?;
+        match self.client.set_policy(home, policy).await {
+            // An identity sets no policies. Its parts are kept like other old versions.
+            Ok(()) | Err(ClientError::Refused(Refusal::Denied(_))) => {}
+            Err(error) => return Err(error),
+        }
         for _ in 0..MADE_MAX / MADE_AT_ONCE {
             let made = (0..MADE_AT_ONCE).map(|_| async {
                 let name = Name::new(format!("{:016x}", rand::random::<u64>()))?;
-                self.make_directory(home, &name, hidden).await
+                self.make_directory(home, &name, hidden).await.map(drop)
             });
-            let made: Vec<InodeId> = stream::iter(made)
+            stream::iter(made)
                 .buffer_unordered(MADE_AT_ONCE)
-                .try_collect()
+                .try_collect::<()>()
                 .await?;
-            self.spools.learn(made.into_iter());
-            if let Some(dir) = self.spools.get(shard) {
+            if let Some(dir) = self.known_spool(shard).await? {
                 return Ok(dir);
             }
         }
         Err(Refusal::Unsupported.into())
-    }
-
-    async fn learn_spools(&self, home: InodeId) -> Result<(), ClientError> {
-        let mut after = None;
-        loop {
-            let page = self.client.list(home, after, LIST_ENTRIES_MAX).await?;
-            after = page.cursor();
-            let found = page.entries.iter().map(|entry| entry.dentry.inode);
-            self.spools
-                .learn(found.filter(|inode| inode.is_directory()));
-            if !page.more || after.is_none() {
-                return Ok(());
-            }
-        }
     }
 }

@@ -8,7 +8,8 @@ use s3s::dto::{
 };
 use s3s::{S3Request, S3Result, s3_error as answer};
 
-use crate::object_service::ObjectService;
+use super::versions::MARKER_PREFIX;
+use crate::object_service::{ObjectService, object_key};
 use crate::s3_errors::s3_error;
 
 /// Most objects of one request, as in S3.
@@ -81,6 +82,16 @@ impl ObjectService {
 
 /// Deleting what is not there is no error.
 async fn remove(tree: &ObjectTree, key: &str, version: Option<&str>) -> S3Result<()> {
+    if let Some(hidden) = version.and_then(|version| version.strip_prefix(MARKER_PREFIX)) {
+        let hidden = hidden
+            .parse()
+            .map_err(|_| answer!(NoSuchVersion, "'{}' has no such version", key))?;
+        return match tree.restore(&object_key(key)?, hidden).await {
+            // The marker is gone in each case.
+            Ok(()) | Err(ObjectError::NotFound { .. } | ObjectError::Exists { .. }) => Ok(()),
+            Err(error) => Err(s3_error(error)),
+        };
+    }
     if version.is_some() {
         return Err(answer!(
             NotImplemented,

@@ -110,7 +110,9 @@ impl ObjectService {
         let object = match version {
             None => tree.find(&key).await.map_err(s3_error)?,
             Some(version) => {
-                let version = version.parse().map_err(|_| answer!(NoSuchVersion))?;
+                let version = version
+                    .parse()
+                    .map_err(|_| answer!(NoSuchVersion, "'{}' is no version", version))?;
                 let found = tree.find_version(&key, version).await;
                 found.map_err(s3_error)?
             }

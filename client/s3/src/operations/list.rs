@@ -114,7 +114,15 @@ impl ObjectService {
     }
 }
 
-fn page_size(wanted: Option<i32>) -> S3Result<i32> {
+pub(super) fn prefix_mode(delimiter: Option<&str>) -> S3Result<PrefixMode> {
+    match delimiter {
+        None | Some("") => Ok(PrefixMode::Open),
+        Some("/") => Ok(PrefixMode::Rolled),
+        Some(_) => Err(answer!(NotImplemented, "the only delimiter is '/'")),
+    }
+}
+
+pub(super) fn page_size(wanted: Option<i32>) -> S3Result<i32> {
     match wanted.unwrap_or(PAGE_MAX) {
         negative if negative < 0 => Err(answer!(InvalidArgument, "max-keys is negative")),
         size => Ok(size.min(PAGE_MAX)),
@@ -122,11 +130,7 @@ fn page_size(wanted: Option<i32>) -> S3Result<i32> {
 }
 
 async fn list(tree: &ObjectTree, wanted: &WantedPage<'_>) -> S3Result<ListedPage> {
-    let mode = match wanted.delimiter {
-        None | Some("") => PrefixMode::Open,
-        Some("/") => PrefixMode::Rolled,
-        Some(_) => return Err(answer!(NotImplemented, "the only delimiter is '/'")),
-    };
+    let mode = prefix_mode(wanted.delimiter)?;
     let mut page = ListedPage {
         objects: Vec::new(),
         prefixes: Vec::new(),

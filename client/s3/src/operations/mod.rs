@@ -5,5 +5,7 @@ mod copy;
 mod delete;
 mod get;
 mod list;
+mod list_uploads;
 mod put;
 mod uploads;
+mod versions;

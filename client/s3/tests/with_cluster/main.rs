@@ -36,7 +36,7 @@ struct ServerProcess {
 }
 
 impl ServerProcess {
-    fn start(cluster: &SmallCluster) -> Self {
+    fn start(cluster: &SmallCluster, options: &[&str]) -> Self {
         let keys = cluster.home().join("keys.toml");
         fs::write(&keys, KEYS).unwrap();
         fs::set_permissions(&keys, fs::Permissions::from_mode(0o600)).unwrap();
@@ -47,6 +47,8 @@ impl ServerProcess {
             .arg(cluster.secret())
             .arg("--keys")
             .arg(&keys)
+            .args(options)
+            .current_dir(cluster.home())
             .stdin(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()
@@ -117,8 +119,23 @@ async fn clients_of_s3_on_a_cluster() {
         .make_directory(InodeId::ROOT, &root, new)
         .await
         .unwrap();
-    let server = ServerProcess::start(&cluster);
-    server.run(&mut python());
+    let server = ServerProcess::start(&cluster, &[]);
+    let certify = "req -x509 -newkey rsa:2048 -nodes -subj /CN=test \
+        -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out chain.pem";
+    server.run(
+        Command::new("openssl")
+            .args(certify.split(' '))
+            .current_dir(cluster.home()),
+    );
+    let with_tls = ServerProcess::start(
+        &cluster,
+        &["--tls-certificate=chain.pem", "--tls-key=key.pem"],
+    );
+    server.run(
+        python()
+            .env("S3_TLS_ENDPOINT", format!("https://{}", with_tls.address))
+            .env("S3_CERTIFICATE", cluster.home().join("chain.pem")),
+    );
     with_rclone(&cluster, &server);
     // What clients wrote are files, and what they gave up is nowhere.
     let file = client

@@ -8,6 +8,7 @@ import tomllib
 import urllib.error
 import urllib.parse
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 
 import boto3
 from botocore.config import Config
@@ -19,10 +20,11 @@ with open(os.environ["S3_KEYS"], "rb") as file:
 MIB = 1 << 20
 
 
-def connect(key, secret=None):
+def connect(key, secret=None, endpoint=ENDPOINT):
     return boto3.client(
         "s3",
-        endpoint_url=ENDPOINT,
+        endpoint_url=endpoint,
+        verify=os.environ["S3_CERTIFICATE"],
         region_name="us-east-1",
         aws_access_key_id=key,
         aws_secret_access_key=secret or KEYS.get(key, "none"),
@@ -179,6 +181,54 @@ def uploads():
     refused("NoSuchUpload", s3.upload_part, **upload, PartNumber=1, Body=b"x")
 
 
+def listed(verb, size, fields, **query):
+    pages = list(s3.get_paginator(verb).paginate(**query, PaginationConfig={"PageSize": size}))
+    assert all(sum(len(page.get(field, [])) for field in fields) <= size for page in pages)
+    return [[entry for page in pages for entry in page.get(field, [])] for field in fields]
+
+
+def versions():
+    s3.create_bucket(Bucket="old")
+    keys = ["a b", "a b", "a b", "dir/gone", "dir/gone", "z"]
+    ids = [s3.put_object(Bucket="old", Key=key, Body=str(at))["VersionId"] for at, key in enumerate(keys)]
+    s3.delete_object(Bucket="old", Key="dir/gone")
+    expected = [(keys[at], ids[at], at in (2, 5)) for at in (2, 1, 0, 4, 3, 5)]
+    for size in (1, 2, 1000):
+        found, [marker] = listed("list_object_versions", size, ["Versions", "DeleteMarkers"], Bucket="old")
+        assert [(entry["Key"], entry["VersionId"], entry["IsLatest"]) for entry in found] == expected, found
+        found, prefixes = listed("list_object_versions", size, ["Versions", "CommonPrefixes"], Bucket="old", Delimiter="/")
+        assert (len(found), prefixes) == (4, [{"Prefix": "dir/"}]), (found, prefixes)
+    refused("NotImplemented", s3.delete_object, Bucket="old", Key="a b", VersionId=ids[0])
+    s3.delete_object(Bucket="old", Key=marker["Key"], VersionId=marker["VersionId"])
+    assert body("old", "dir/gone") == b"4"
+    page = s3.list_object_versions(Bucket="old", Prefix="dir/")
+    assert len(page["Versions"]) == 2 and "DeleteMarkers" not in page, page
+
+
+def two_servers():
+    """Uploads that begin on two servers at once go on at the other one. The second server has TLS."""
+    servers = [s3, connect("writer", endpoint=os.environ["S3_TLS_ENDPOINT"])]
+    s3.create_bucket(Bucket="open")
+    keys = sorted(["same", "same"] + [f"dir{at}/key" for at in range(10)])
+
+    def begin(at):
+        key = {"Bucket": "open", "Key": keys[at]}
+        return key | {"UploadId": servers[at % 2].create_multipart_upload(**key)["UploadId"]}
+
+    with ThreadPoolExecutor(len(keys)) as pool:
+        begun = list(pool.map(begin, range(len(keys))))
+    for size in (1, 1000):
+        [found] = listed("list_multipart_uploads", size, ["Uploads"], Bucket="open")
+        assert [entry["Key"] for entry in found] == keys, found
+        found, prefixes = listed("list_multipart_uploads", size, ["Uploads", "CommonPrefixes"], Bucket="open", Delimiter="/")
+        assert (len(found), len(prefixes)) == (2, 10)
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket="data")
+    for upload in begun:
+        tag = servers[1].upload_part(**upload, PartNumber=1, Body=b"part")["ETag"]
+        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": tag}]})
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket="open")
+
+
 def signed(verb, params, client=s3):
     return client.generate_presigned_url(verb, Params=params)
 
@@ -238,6 +288,6 @@ def broken():
     refused("NoSuchKey", s3.get_object, **key)
 
 
-for step in (buckets, objects, conditions, listings, copies, uploads, signatures, rights, broken):
+for step in (buckets, objects, conditions, listings, copies, two_servers, uploads, versions, signatures, rights, broken):
     step()
     print(f"{step.__name__}: as S3 has it")

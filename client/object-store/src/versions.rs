@@ -1,0 +1,137 @@
+//! Old versions of objects: the snapshots of their names.
+
+use eggs_client::ClientError;
+use eggs_proto::shard::{Replace, Snapshot};
+use eggs_proto::{FileTime, InodeId, InodeKind, Refusal};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+
+use crate::object_error::failed;
+use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion};
+
+/// Versions whose sizes are fetched at the same time.
+const IN_FLIGHT: usize = 16;
+
+/// All versions of a key that are kept.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ObjectHistory {
+    /// When the newest version lost the key; `None` if it has it still.
+    pub deleted: Option<FileTime>,
+    /// The newest one first.
+    pub versions: Vec<FoundObject>,
+}
+
+/// Returns true if the snapshot is a file that can be read and restored.
+pub(crate) fn is_kept_object(old: &Snapshot) -> bool {
+    old.owned && !old.collecting && old.inode.kind() == InodeKind::File
+}
+
+impl ObjectTree {
+    /// The object that has a key, or had it and is still kept. `NotFound` for a version of another
+    /// key.
+    pub async fn find_version(
+        &self,
+        key: &ObjectKey,
+        version: ObjectVersion,
+    ) -> Result<FoundObject, ObjectError> {
+        let is_wanted = |found: &FoundObject| found.version == version;
+        if let Some(current) = self.current(key).await?.filter(is_wanted) {
+            return Ok(current);
+        }
+        let (_, old) = self.old_version(key, version).await?;
+        let found = self.old_object(key, old).await?;
+        found.filter(is_wanted).ok_or_else(|| missing(key))
+    }
+
+    /// The versions of a key. Of more than 65,536 old ones, the oldest are returned.
+    pub async fn history(&self, key: &ObjectKey) -> Result<ObjectHistory, ObjectError> {
+        let current = self.current(key).await?;
+        let (_, mut old) = self.old_versions(key).await?;
+        if let Some(current) = &current {
+            old.retain(|old| old.inode != current.version.inode);
+        }
+        let deleted = old
+            .last()
+            .filter(|_| current.is_none())
+            .map(|last| last.removed.into());
+        let old = stream::iter(old.into_iter().rev()).map(|old| self.old_object(key, old));
+        let old: Vec<_> = old.buffered(IN_FLIGHT).try_collect().await?;
+        let versions = std::iter::once(current).chain(old).flatten().collect();
+        Ok(ObjectHistory { deleted, versions })
+    }
+
+    /// Gives an old version its key again. Fails with `Exists` if the key is taken.
+    pub async fn restore(
+        &self,
+        key: &ObjectKey,
+        version: ObjectVersion,
+    ) -> Result<(), ObjectError> {
+        let (dir, old) = self.old_version(key, version).await?;
+        match self
+            .client
+            .undelete(dir, &old, key.name(), Replace::Never)
+            .await
+        {
+            Err(ClientError::Refused(Refusal::Exists)) => Err(ObjectError::Exists {
+                key: key.to_string(),
+            }),
+            Err(ClientError::Refused(Refusal::NoSnapshot)) => Err(missing(key)),
+            restored => restored.map_err(failed(key)),
+        }
+    }
+
+    async fn current(&self, key: &ObjectKey) -> Result<Option<FoundObject>, ObjectError> {
+        match self.find(key).await {
+            Err(ObjectError::NotFound { .. }) => Ok(None),
+            found => found.map(Some),
+        }
+    }
+
+    /// The directory of a key, and its old versions, the oldest first.
+    async fn old_versions(&self, key: &ObjectKey) -> Result<(InodeId, Vec<Snapshot>), ObjectError> {
+        let dir = self.directory(key.directories()).await;
+        let dir = dir.map_err(failed(key))?.ok_or_else(|| missing(key))?;
+        let mut old = self
+            .client
+            .history(dir, key.name())
+            .await
+            .map_err(failed(key))?;
+        old.retain(is_kept_object);
+        Ok((dir, old))
+    }
+
+    async fn old_version(
+        &self,
+        key: &ObjectKey,
+        version: ObjectVersion,
+    ) -> Result<(InodeId, Snapshot), ObjectError> {
+        let (dir, old) = self.old_versions(key).await?;
+        let old = old.into_iter().rfind(|old| old.inode == version.inode);
+        Ok((dir, old.ok_or_else(|| missing(key))?))
+    }
+
+    /// `None` if it was collected meanwhile.
+    async fn old_object(
+        &self,
+        key: &ObjectKey,
+        old: Snapshot,
+    ) -> Result<Option<FoundObject>, ObjectError> {
+        let attributes = match self.client.stat(old.inode).await {
+            Err(error) if error.is_not_found() => return Ok(None),
+            found => found.map_err(failed(key))?,
+        };
+        Ok(Some(FoundObject {
+            key: key.to_string(),
+            version: ObjectVersion {
+                inode: old.inode,
+                size: attributes.size,
+            },
+            modified: old.key.created.into(),
+        }))
+    }
+}
+
+fn missing(key: &ObjectKey) -> ObjectError {
+    ObjectError::NotFound {
+        key: key.to_string(),
+    }
+}
