@@ -22,6 +22,7 @@ help:
 	@echo 'make test   format, lints, unit and property tests, tests with real processes'
 	@echo 'make fuzz   hostile messages; FUZZ_SECONDS=600 for a longer search'
 	@echo 'make sim    whole clusters in simulation, on all cores; ARGS="--minutes 60" for a longer search'
+	@echo 'make sim-repair  how long repair takes with 100 to 10,000 disks'
 	@echo 'make raft-crash  Raft over disks that crash everywhere; CRASH_SECONDS=600 for a longer search'
 	@echo 'make chaos  real processes under every nemesis, histories checked; CHAOS_SECONDS=600 for longer runs'
 	@echo 'make upgrade-test  a loaded cluster upgraded and downgraded, server by server; OLD=REVISION for another version'
@@ -30,6 +31,9 @@ help:
 	@echo 'make kmod-smp  the same with two processors, in QEMU'
 	@echo 'make bench-kmod  the kernel client next to the FUSE client, in one guest: throughput, CPU, stat'
 	@echo 'make python-wheel  the wheel of `pip install eggsfs`; make python-test tries it against a small cluster'
+	@echo 'make doors-test  one history through library, mount, object_store, Python and S3; make bench-doors compares their speed'
+	@echo 'make s3-test  aws, s5cmd, DuckDB and a public suite against eggss3; make tables-test: DataFusion, Delta Lake, Lance'
+	@echo 'make crates  packages of the client library for a Rust registry'
 	@echo 'make applications  the tools of the field on the mount; writes docs/use/applications.md; ARGS="--tools numpy,git" for some'
 	@echo 'make reference  writes the pages of docs that come from the code: options, commands, metrics, health codes'
 	@echo 'make bench  figures: operations per second, throughput, CPU, start-up, memory'
@@ -37,6 +41,7 @@ help:
 	@echo 'make bench-meta-large  the same before and after FILES=10000000 files were made'
 	@echo 'make bench-data  content in depth: throughput, CPU per GB, with services paused and lost'
 	@echo 'make bench-mount  small files through the mount; BASELINE=/folder/with/other/programs to compare two builds'
+	@echo 'make bench-tenants  the latency of one identity while another floods the cluster, with and without limits'
 	@echo 'make bench-failover  figures: time without a leader after kill -9, planned hand-over, idle load, restart'
 	@echo 'make build  programs only, in $(BIN)'
 	@echo 'make dist   programs compiled with a profile of a cluster at work: a tenth less CPU for changes, a quarter of an hour more to build'
@@ -100,9 +105,9 @@ deps-test:
 deps-kmod:
 	@scripts/deps.sh build kmod
 
-# The guest of the kernel client needs root, and has fewer parts than `make kmod-test`.
+# The guest of the kernel client needs root.
 test: deps-test check unit sim-bugs raft-crash fuzz kmod-codec process-test
-	$(if $(filter 0,$(shell id -u)),$(MAKE) kmod-test PARTS='reading names files')
+	$(if $(filter 0,$(shell id -u)),$(MAKE) kmod-test)
 
 check: deps-test
 	$(CARGO) fmt --all --check
@@ -131,6 +136,12 @@ fuzz: deps-test
 # Clusters with faults, one seed after the other, for ARGS="--minutes N"; says what was never reached.
 sim:
 	$(CARGO) run --release --locked -p eggs-sim -- $(ARGS)
+
+# How long repair takes in large clusters: the table of docs/benchmarks/repair.md.
+.PHONY: sim-repair
+sim-repair:
+	$(CARGO) build --release --locked --workspace --example repair
+	$(BIN)/examples/repair
 
 # Plants deliberate bugs, each of which the simulation must see. A build of its own: no other has them.
 sim-bugs: deps-test
@@ -215,6 +226,38 @@ python-test: $(if $(EGGSFS_PROGRAMS),,build)
 	@scripts/deps.sh python
 	@EGGSFS_PROGRAMS=$(or $(EGGSFS_PROGRAMS),$(BIN)) client/python/make.sh test $(ARGS)
 
+.PHONY: python-install doors-test s3-tools s3-test tables-test bench-doors bench-tenants crates
+PYTHON := $(CARGO_TARGET_DIR)/python-tests/bin/python
+python-install:
+	@scripts/deps.sh python
+	@client/python/make.sh install
+
+# The same files through library, mount, object_store, Python and S3, while processes die.
+doors-test: build python-install
+	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload doors --nemesis none,kill,hunt --time $(CHAOS_SECONDS) $(ARGS)
+
+# These need root.
+WITH_CLUSTER := PATH="$(BIN):$$PATH" scripts/with-cluster.sh
+S3_TOOLS := $(CARGO_TARGET_DIR)/s3-tools
+s3-tools: deps-test
+	client/s3/tests/other_clients.sh install $(S3_TOOLS)
+
+s3-test: build s3-tools
+	$(WITH_CLUSTER) client/s3/tests/other_clients.sh run $(S3_TOOLS)
+
+TABLES := $(CARGO) test --manifest-path client/object-store/tables/Cargo.toml --target-dir $(CARGO_TARGET_DIR)/tables
+tables-test: deps-test build
+	@scripts/deps.sh tables
+	$(TABLES) --no-run
+	$(WITH_CLUSTER) $(TABLES) --offline
+
+bench-doors: build python-install s3-tools
+	$(WITH_CLUSTER) client/python/benchmarks/doors.sh $(PYTHON) $(S3_TOOLS)/bin/weed
+
+# The client library and the crates below it, as a registry takes them. Each package is compiled by itself.
+crates:
+	$(CARGO) package --locked $(addprefix -p eggs-,proto machine trace rpc cluster erasure audit client object-store) $(ARGS)
+
 # Fails if a tool worked according to docs/use/applications.md and does not any more.
 applications: build
 	python3 chaos/applications/run.py --programs $(BIN) $(ARGS)
@@ -248,6 +291,10 @@ bench-data: $(MEASURED)
 BASELINE ?=
 bench-mount: $(MEASURED)
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) $(ARGS) mount $(MOUNT)
+
+# One identity beside another that floods the cluster.
+bench-tenants: $(MEASURED)
+	$(BENCH) $(ARGS) tenants
 
 # How long groups are without a leader: KILLS times the process that leads the most is killed.
 KILLS ?= 100

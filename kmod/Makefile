@@ -28,12 +28,7 @@ codec-test:
 test: codec-test
 	./test.sh
 
-# Whether a debug kernel sees bugs: UML is one built by tests/uml.sh DIR debug.
-UML ?= $(HOME)/.cache/eggsfs/uml-debug
-bugs-test:
-	tests/bugs.sh $(UML)
-
 clean:
 	rm -rf $(BUILD)
 
-.PHONY: all module codec-test test bugs-test clean
+.PHONY: all module codec-test test clean

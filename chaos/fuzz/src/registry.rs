@@ -47,6 +47,10 @@ fn command_of(
         | RegistryRequest::Health
         | RegistryRequest::Disks
         | RegistryRequest::Upgrade
+        | RegistryRequest::Settings
+        | RegistryRequest::Work
+        | RegistryRequest::ReportWork { .. }
+        | RegistryRequest::RateShare { .. }
         | RegistryRequest::Identities
         | RegistryRequest::RenewIdentity { .. } => None,
         RegistryRequest::RegisterNode {
@@ -128,6 +132,9 @@ fn command_of(
         }
         RegistryRequest::IssueIdentity { id, identity } => {
             Some((Some(id), RegistryCommand::IssueIdentity(identity)))
+        }
+        RegistryRequest::ChangeSetting { id, change } => {
+            Some((Some(id), RegistryCommand::ChangeSetting(change)))
         }
         RegistryRequest::RevokeIdentity { id, name } => {
             Some((Some(id), RegistryCommand::RevokeIdentity { name }))

@@ -95,6 +95,30 @@ impl HeadlessBrowser {
             .map_or_else(|| value.to_string(), String::from))
     }
 
+    /// Makes the window as narrow as a phone.
+    pub fn use_phone(&mut self) -> Result<()> {
+        let size = json!({ "width": 375, "height": 700, "deviceScaleFactor": 1, "mobile": false });
+        self.ask("Emulation.setDeviceMetricsOverride", size)
+            .map(drop)
+    }
+
+    /// Types digits, tabs and returns on the keyboard.
+    pub fn type_keys(&mut self, keys: &str) -> Result<()> {
+        for text in keys.chars() {
+            let key = match text {
+                '\t' => json!("Tab"),
+                '\r' => json!("Enter"),
+                digit => json!(digit),
+            };
+            let code = u32::from(text);
+            for kind in ["keyDown", "keyUp"] {
+                let event = json!({ "type": kind, "key": key, "text": text, "windowsVirtualKeyCode": code });
+                self.ask("Input.dispatchKeyEvent", event)?;
+            }
+        }
+        Ok(())
+    }
+
     fn ask(&mut self, method: &str, params: Value) -> Result<Value> {
         self.asked += 1;
         let mut message = json!({ "id": self.asked, "method": method, "params": params });

@@ -205,6 +205,28 @@ impl TestCluster {
         run(self.program("eggscli").args(args), COMMAND)
     }
 
+    /// Runs `eggscli` with the cluster secret and these words. Returns its output if it succeeds.
+    pub fn operate(&self, words: &str) -> Result<String> {
+        let secret = format!(
+            "--cluster-secret-file={}",
+            self.dir().join("secret/cluster").display()
+        );
+        let args: Vec<&str> = words.split(' ').chain([secret.as_str()]).collect();
+        self.cli(&args)?.ok()
+    }
+
+    /// Makes the directory `/NAME` and an identity of that name for it. Returns how to connect.
+    pub fn tenant(&self, name: &str) -> Result<ClientConfig> {
+        let file = self.scratch()?.join(name);
+        self.cli(&["mkdir", name])?.ok()?;
+        self.operate(&format!(
+            "identity issue {name} --root=/{name} {}",
+            file.display()
+        ))?;
+        let credentials = Credentials::from_file(&file, PeerRole::Client)?;
+        Ok(ClientConfig::new(vec![self.registry()], credentials, name))
+    }
+
     /// Runs a shell command in the mount.
     pub fn shell(&self, shell: &str, line: &str) -> Result<ProgramOutput> {
         let mut command = Command::new(shell);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_client::{ClientError, ExtentHealing, HealAction, HealEvent, Healed};
+use eggs_gc::planning::RepairShare;
 use eggs_gc::{HealCluster, HealStats};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
@@ -66,8 +67,8 @@ impl HealCluster for SimulatedHealer {
         }
     }
 
-    fn is_mine(&self, _: ShardId) -> bool {
-        true
+    fn repair_share(&self) -> RepairShare {
+        RepairShare::ALL
     }
 
     async fn heal(

@@ -330,6 +330,9 @@ impl World {
             RegistryRequest::IssueIdentity { id, identity } => {
                 (id, RegistryCommand::IssueIdentity(identity))
             }
+            RegistryRequest::ChangeSetting { id, change } => {
+                (id, RegistryCommand::ChangeSetting(change))
+            }
             RegistryRequest::RevokeIdentity { id, name } => {
                 (id, RegistryCommand::RevokeIdentity { name })
             }
@@ -385,6 +388,10 @@ impl World {
             | RegistryRequest::Keys
             | RegistryRequest::Health
             | RegistryRequest::Upgrade
+            | RegistryRequest::Settings
+            | RegistryRequest::Work
+            | RegistryRequest::ReportWork { .. }
+            | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::RenewIdentity { .. }
             | RegistryRequest::Disks => {
@@ -426,8 +433,13 @@ impl World {
             | RegistryRequest::Program { .. }
             | RegistryRequest::Upgrade
             | RegistryRequest::RaiseLevel { .. }
+            | RegistryRequest::Settings
+            | RegistryRequest::Work
+            | RegistryRequest::ReportWork { .. }
+            | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::IssueIdentity { .. }
+            | RegistryRequest::ChangeSetting { .. }
             | RegistryRequest::RevokeIdentity { .. }
             | RegistryRequest::RenewIdentity { .. }
             | RegistryRequest::MetricsAddress { .. }

@@ -58,7 +58,7 @@ pub async fn run_chaos(
     let client = cluster.client_reading(registry, plan.read_from).await?;
     let client = client.with_timeout(OPERATION);
     let mut worker = worker(plan, LAST_WORKER, client.clone(), &recorder);
-    let workload = Workload::prepare(&plan.workload, &mut worker).await?;
+    let workload = Workload::prepare(&plan.workload, &cluster, &mut worker).await?;
     let workload = workload.with_context(|| format!("there is no workload {}", plan.workload))?;
     let workload = Arc::new(workload);
     let begin = WorkerSetup {

@@ -75,6 +75,7 @@ impl ObjectEvents {
             ClientOperation::Create { key, .. }
             | ClientOperation::Replace { key, .. }
             | ClientOperation::RenameOver { key, .. }
+            | ClientOperation::Clear { key }
             | ClientOperation::Delete { key }
             | ClientOperation::Read { key } => {
                 let events = self.registers.entry(*key).or_default();
@@ -175,6 +176,7 @@ fn register_action(call: &RecordedCall) -> Option<register::RegisterAction> {
         ClientOperation::Replace { value, .. } | ClientOperation::RenameOver { value, .. } => {
             fate(call)?.ok().map(|()| RegisterAction::Replace(*value))
         }
+        ClientOperation::Clear { .. } => fate(call)?.ok().map(|()| RegisterAction::Clear),
         ClientOperation::Delete { .. } => {
             fate(call).map(|fate| fate.map_or_else(refused, |()| RegisterAction::Delete))
         }

@@ -11,6 +11,7 @@ pub(super) enum RegisterAction {
     Create(u64),
     Replace(u64),
     Delete,
+    Clear,
     Read(Option<u64>),
     /// A create was refused because the file exists.
     WasThere,
@@ -27,6 +28,7 @@ impl ObjectModel for RegisterModel {
             RegisterAction::Create(value) => state.is_none().then_some(Some(*value)),
             RegisterAction::Replace(value) => Some(Some(*value)),
             RegisterAction::Delete => state.is_some().then_some(None),
+            RegisterAction::Clear => Some(None),
             RegisterAction::Read(value) => (value == state).then_some(*state),
             RegisterAction::WasThere => state.is_some().then_some(*state),
             RegisterAction::WasNotThere => state.is_none().then_some(None),
@@ -38,9 +40,10 @@ impl ObjectModel for RegisterModel {
             RegisterAction::Read(_) | RegisterAction::WasThere | RegisterAction::WasNotThere => {
                 true
             }
-            RegisterAction::Create(_) | RegisterAction::Replace(_) | RegisterAction::Delete => {
-                false
-            }
+            RegisterAction::Create(_)
+            | RegisterAction::Replace(_)
+            | RegisterAction::Delete
+            | RegisterAction::Clear => false,
         }
     }
 }

@@ -28,6 +28,11 @@ pub enum ClientOperation {
         /// Content; unique in a history.
         value: u64,
     },
+    /// Deletes the file of a register if there is one. S3 does not tell whether there was.
+    Clear {
+        /// Register.
+        key: u64,
+    },
     /// Deletes the file of a register.
     Delete {
         /// Register.
@@ -133,6 +138,7 @@ impl ClientOperation {
             Self::Create { .. } => "create",
             Self::Replace { .. } => "replace",
             Self::RenameOver { .. } => "rename-over",
+            Self::Clear { .. } => "clear",
             Self::Delete { .. } => "delete",
             Self::Read { .. } => "read",
             Self::Add { .. } => "add",
@@ -162,6 +168,7 @@ impl ClientOperation {
             Self::Create { .. }
             | Self::Replace { .. }
             | Self::RenameOver { .. }
+            | Self::Clear { .. }
             | Self::Delete { .. }
             | Self::Add { .. }
             | Self::Remove { .. }

@@ -4,6 +4,7 @@
 //! each object stays short enough to check.
 
 mod counters;
+mod doors;
 mod files;
 mod registers;
 mod rotation;
@@ -16,7 +17,9 @@ mod worker;
 use anyhow::Result;
 use eggs_proto::InodeId;
 
+use crate::TestCluster;
 use counters::CounterWorkload;
+use doors::DoorWorkload;
 use files::FileWorkload;
 use registers::RegisterWorkload;
 use sets::SetWorkload;
@@ -25,7 +28,7 @@ use trees::TreeWorkload;
 pub use worker::WorkloadWorker;
 
 /// Names for `--workload`, with descriptions.
-pub const WORKLOADS: [(&str, &str); 7] = [
+pub const WORKLOADS: [(&str, &str); 8] = [
     (
         "registers",
         "files created, replaced, renamed over, deleted and read",
@@ -47,7 +50,11 @@ pub const WORKLOADS: [(&str, &str); 7] = [
         "files",
         "files of up to 6 MB in blocks, written, read in pieces, deleted",
     ),
-    ("all", "all of these at once, but files"),
+    (
+        "doors",
+        "registers through library, object_store, mount, S3, and Python if EGGS_PYTHON is set",
+    ),
+    ("all", "all of these at once, but files and doors"),
 ];
 
 /// A running workload.
@@ -62,11 +69,16 @@ enum WorkloadPart {
     Counters(CounterWorkload),
     Trees(TreeWorkload),
     Files(FileWorkload),
+    Doors(DoorWorkload),
 }
 
 impl Workload {
     /// Prepares a workload. `None` if the name is unknown.
-    pub async fn prepare(name: &str, worker: &mut WorkloadWorker) -> Result<Option<Self>> {
+    pub async fn prepare(
+        name: &str,
+        cluster: &TestCluster,
+        worker: &mut WorkloadWorker,
+    ) -> Result<Option<Self>> {
         let names: Vec<&str> = match name {
             "all" => vec!["registers", "sets", "tokens", "counters", "trees"],
             one => vec![one],
@@ -80,6 +92,7 @@ impl Workload {
                 "counters" => WorkloadPart::Counters(CounterWorkload::prepare(worker).await?),
                 "trees" => WorkloadPart::Trees(TreeWorkload::prepare(worker).await?),
                 "files" => WorkloadPart::Files(FileWorkload::prepare(worker).await?),
+                "doors" => WorkloadPart::Doors(DoorWorkload::prepare(cluster, worker).await?),
                 _unknown => return Ok(None),
             });
         }
@@ -101,6 +114,7 @@ impl Workload {
             WorkloadPart::Counters(counters) => counters.step(worker).await,
             WorkloadPart::Trees(trees) => trees.step(worker).await,
             WorkloadPart::Files(files) => files.step(worker).await,
+            WorkloadPart::Doors(doors) => doors.step(worker).await,
         }
     }
 
@@ -114,6 +128,7 @@ impl Workload {
                 WorkloadPart::Counters(counters) => counters.finish(worker).await,
                 WorkloadPart::Trees(trees) => trees.finish(worker).await,
                 WorkloadPart::Files(files) => files.finish(worker).await,
+                WorkloadPart::Doors(doors) => doors.finish(worker).await,
             }
         }
     }
@@ -127,6 +142,7 @@ impl Workload {
             WorkloadPart::Counters(counters) => counters.directories(),
             WorkloadPart::Trees(trees) => trees.directories(),
             WorkloadPart::Files(files) => files.directories(),
+            WorkloadPart::Doors(doors) => doors.registers.directories(),
         });
         lists.flatten().collect()
     }

@@ -27,7 +27,7 @@ impl RegisterWorkload {
     pub async fn prepare(worker: &mut WorkloadWorker) -> Result<Self> {
         let mut dirs = Vec::new();
         for dir in 0..DIRECTORIES {
-            let made = worker.make_directory(InodeId::ROOT, format!("registers-{dir}"));
+            let made = worker.make_directory(InodeId::ROOT, directory(dir));
             dirs.push(made.await?);
         }
         Ok(Self {
@@ -46,14 +46,18 @@ impl RegisterWorkload {
         self.dirs[(key % DIRECTORIES) as usize]
     }
 
-    pub async fn step(&self, worker: &mut WorkloadWorker) {
+    /// Returns a register in use, and a new value.
+    pub fn choose(&self, worker: &mut WorkloadWorker) -> (u64, u64) {
         let (at, used, due) = self.keys.choose(&mut worker.random);
         if due {
             let key = self.next_key.fetch_add(1, Ordering::Relaxed);
             self.keys.replace(at, key);
         }
-        let key = used.object;
-        let value = self.next_value.fetch_add(1, Ordering::Relaxed);
+        (used.object, self.next_value.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub async fn step(&self, worker: &mut WorkloadWorker) {
+        let (key, value) = self.choose(worker);
         match worker.random.below(10) {
             0..=4 => {
                 let read = self.read(worker, key);
@@ -153,6 +157,11 @@ impl RegisterWorkload {
     }
 }
 
-fn file(key: u64) -> String {
+/// The name of the directory of a register.
+pub(super) fn directory(key: u64) -> String {
+    format!("registers-{}", key % DIRECTORIES)
+}
+
+pub(super) fn file(key: u64) -> String {
     format!("r{key}")
 }

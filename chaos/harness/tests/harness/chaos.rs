@@ -85,6 +85,16 @@ fn clients_see_one_order_of_events_while_leaders_are_hunted() -> Result<()> {
 }
 
 #[test]
+fn all_kinds_of_clients_see_one_order_of_events_while_processes_die() -> Result<()> {
+    let report = suffers("doors", "kill", 20, ReadFrom::Leader, |_| Ok(()))?;
+    ensure!(
+        report.outcome == HistoryOutcome::Sound && report.faults > 0,
+        "{report:#?}"
+    );
+    Ok(())
+}
+
+#[test]
 fn readers_of_followers_see_one_order_of_events_while_networks_are_cut() -> Result<()> {
     survives("partition", 20, ReadFrom::Any)
 }

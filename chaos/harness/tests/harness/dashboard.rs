@@ -104,7 +104,44 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     is(browser, "the dialog closes", closed)?;
     assert_eq!(cluster.cli(&["cat", name])?.ok()?, "first");
 
+    click(browser, "#browser", "Details and policies")?;
+    is(
+        browser,
+        "no quota",
+        &format!("{}.includes('none')", text_of("quota")),
+    )?;
+    browser.evaluate("document.querySelector('#inspector input').focus()")?;
+    browser.type_keys("2\t70\t\r")?;
+    is(
+        browser,
+        "a quota",
+        &format!("{}.includes('2 GiB, 70 files')", text_of("quota")),
+    )?;
+    assert!(cluster.cli(&["quota", "list"])?.ok()?.contains("/papers"));
+    click(browser, "#inspector", "Close")?;
+
+    // Pauses and throttles the scrub by keyboard, on a narrow screen.
     browser.evaluate("location.hash = '#/'")?;
+    browser.use_phone()?;
+    let scrub =
+        |part: &str| format!("document.getElementById('work-scrub').innerText.includes('{part}')");
+    is(
+        browser,
+        "background work",
+        "document.querySelector('#work-scrub button').checkVisibility()",
+    )?;
+    browser.evaluate("document.querySelector('#work-scrub button').focus()")?;
+    browser.type_keys("\r\t25\r")?;
+    is(browser, "a pause", &scrub("paused for"))?;
+    is(browser, "a limit", &scrub("limit 25.0 MB/s"))?;
+    is(
+        browser,
+        "the page fits",
+        "document.documentElement.scrollWidth <= 375",
+    )?;
+    click(browser, "#work-scrub", "Resume")?;
+    is(browser, "no pause", &scrub("Pause for an hour"))?;
+
     browser.evaluate("document.querySelector('button.operator').click()")?;
     click(browser, "#manager", "Stop writes")?;
     click(browser, "#manager", "Return to service")?;
@@ -125,10 +162,15 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     let (status, _) = eggs_harness::get(cluster.http(), "/api/v1/console/files?path=/")?;
     assert_eq!(status, 401);
 
-    // Who has only the client secret manages no disks.
+    // Who has only the client secret manages no disks, no work and no quotas.
     let code = cluster.cli(&["sign-in"])?.ok()?.trim().to_owned();
     assert_eq!(browser.evaluate(&sign_in(&code))?, "200");
     let stop_writes = post("disks/1", r#"{ "state": "no_write" }"#);
     assert_eq!(browser.evaluate(&stop_writes)?, "403");
+    assert_eq!(
+        browser.evaluate(&post("work/repair", r#"{ "pause_ms": 5 }"#))?,
+        "403"
+    );
+    assert_eq!(browser.evaluate(&post("quota?path=/papers", "{}"))?, "403");
     Ok(())
 }

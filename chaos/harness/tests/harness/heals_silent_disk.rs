@@ -10,11 +10,11 @@ use serde_json::Value;
 
 const BOUND: Duration = Duration::from_secs(120);
 
-/// A collector that soon gives up silent disks.
-struct ImpatientCollector(Child);
+/// A collector that soon gives up silent disks, and soon balances.
+pub struct ImpatientCollector(Child);
 
 impl ImpatientCollector {
-    fn start(cluster: &TestCluster, id: u32) -> Result<Self> {
+    pub fn start(cluster: &TestCluster, id: u32) -> Result<Self> {
         let mut command = cluster.program("eggsgc");
         command
             .arg(format!("--id={id}"))
@@ -24,7 +24,11 @@ impl ImpatientCollector {
                 "--secret-file={}",
                 cluster.dir().join("secret/cluster").display()
             ))
-            .args(["--heal-after-s=1", "--heal-interval-ms=500"])
+            .args([
+                "--heal-after-s=1",
+                "--heal-interval-ms=500",
+                "--balance-every-s=3",
+            ])
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         Ok(Self(command.spawn().context("start eggsgc")?))
@@ -38,7 +42,7 @@ impl Drop for ImpatientCollector {
     }
 }
 
-fn json(cluster: &TestCluster, args: &[&str]) -> Result<Value> {
+pub fn json(cluster: &TestCluster, args: &[&str]) -> Result<Value> {
     let said = cluster.cli(&[args, &["--json"]].concat())?.ok()?;
     serde_json::from_str(&said).context("JSON")
 }

@@ -163,7 +163,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "eggs-harness",
-        &["eggs-proto", "eggs-rpc", "eggs-client", "eggs-erasure"],
+        &[
+            "eggs-proto",
+            "eggs-rpc",
+            "eggs-client",
+            "eggs-erasure",
+            "eggs-object-store",
+        ],
     ),
     (
         "eggs-fuzz",

@@ -2,6 +2,7 @@
 //! nextest runs each in a process of its own.
 
 mod applications;
+mod background_work;
 mod backup;
 mod by_hand;
 mod chaos;
@@ -35,6 +36,7 @@ mod survives_killed_metadata;
 mod survives_lost_disk;
 mod survives_power_cut;
 mod survives_rot;
+mod tenants;
 mod tour;
 mod traces;
 mod upgrade;

@@ -372,6 +372,15 @@ fn trees(cluster: &TestCluster) -> Result<()> {
     cluster.cli(&["get", "-r", "/copied", &paths.1])?.ok()?;
     let difference = cluster.shell("bash", &format!("diff -r {} {}", paths.0, paths.1))?;
     assert_eq!(difference.ok()?, "");
+    let synced = cluster.scratch()?.join("synced").display().to_string();
+    cluster.cli(&["sync", &paths.0, "eggsfs:/synced"])?.ok()?;
+    cluster.cli(&["sync", "eggsfs:/synced", &synced])?.ok()?;
+    cluster
+        .shell(
+            "sh",
+            &format!("diff -r --no-dereference {} {synced}", paths.1),
+        )?
+        .ok()?;
     cluster.cli(&["cp", "-r", "/copied", "/again"])?.ok()?;
     let line = format!("diff -r {} again", paths.0);
     assert_eq!(cluster.shell("bash", &line)?.ok()?, "");

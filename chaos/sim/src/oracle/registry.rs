@@ -118,6 +118,7 @@ impl World {
             | RegistryCommand::NameSuccessor { .. }
             | RegistryCommand::IssueIdentity(_)
             | RegistryCommand::RenewIdentity { .. }
+            | RegistryCommand::ChangeSetting(_)
             | RegistryCommand::RevokeIdentity { .. }
             | RegistryCommand::NoteLatencies { .. } => {
                 self.violate(|| "nobody changes members, lacks space or is timed here".into());

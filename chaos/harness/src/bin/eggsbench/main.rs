@@ -27,6 +27,7 @@ mod progress;
 mod replicas;
 mod report;
 mod round;
+mod tenants;
 mod workloads;
 
 use std::time::{Duration, Instant};
@@ -81,6 +82,8 @@ enum BenchCommand {
     Mount(mounted::MountPlan),
     /// How long groups are without a leader.
     Failover(failover::FailoverPlan),
+    /// The latency of one identity while another one floods the cluster, with and without limits.
+    Tenants,
     /// One of the clients of `mount`.
     #[command(hide = true)]
     ClientProcess(mounted::ClientProcess),
@@ -135,6 +138,7 @@ fn main() -> Result<()> {
             mounted::measure(plan, args.seconds, &runtime, &mut report)?
         }
         Some(BenchCommand::Failover(plan)) => failover::run(*plan, &runtime, &mut report)?,
+        Some(BenchCommand::Tenants) => tenants::measure(args.seconds, &runtime, &mut report)?,
         Some(BenchCommand::ClientProcess(client)) => return client.run(),
     }
     if args.json {

@@ -1,0 +1,105 @@
+//! Operators pause and throttle the collector, and it evens out full disks.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow, ensure};
+use eggs_harness::{ClusterOptions, SeededContent, TestCluster, until};
+use serde_json::Value;
+
+use crate::heals_silent_disk::{ImpatientCollector, json};
+
+const BOUND: Duration = Duration::from_secs(120);
+
+fn files() -> impl Iterator<Item = SeededContent> {
+    (0..60).map(|seed| SeededContent {
+        seed,
+        bytes: 1 << 20,
+    })
+}
+
+#[test]
+fn balancing_and_repair_obey_the_operator() -> Result<()> {
+    if !rustix::process::getuid().is_root() {
+        eprintln!("skipped: small disks need root");
+        return Ok(());
+    }
+    let cluster = &TestCluster::start(ClusterOptions {
+        args: &[
+            "--meta-replicas=1",
+            "--failure-domains=5",
+            "--hdd-per-domain=0",
+        ],
+        small_disks: &["blocks0", "blocks1", "blocks2", "blocks3", "blocks4"]
+            .map(|name| (name, 500)),
+        ..ClusterOptions::default()
+    })?;
+    let disks = || json(cluster, &["disk", "list"]).unwrap_or_default();
+    let set = |at: usize, state: &str| {
+        cluster.operate(&format!(
+            "disk set {} {state}",
+            disks()[at]["service"].as_str().unwrap_or_default()
+        ))
+    };
+    let blocks = |at: usize| disks()[at]["blocks"].as_u64().unwrap_or(0);
+    let status = || json(cluster, &["gc", "status"]).unwrap_or_default();
+    let progress = |kind: usize| -> Value { status()["work"][kind]["progress"].clone() };
+    let (repair, balance) = (0, 1);
+
+    // Three disks get all blocks. The restart makes sure that the shards know the states.
+    cluster
+        .cli(&["policy", "set", "/", "extent", "20M=1+2"])?
+        .ok()?;
+    set(3, "no_write")?;
+    set(4, "no_write")?;
+    cluster.eggsrun(&["kill", "shard0"])?.ok()?;
+    cluster.eggsrun(&["start", "shard0"])?.ok()?;
+    for file in files() {
+        fs::write(cluster.mount().join(file.seed.to_string()), file.make())?;
+    }
+    until("the disks have reported", BOUND, || blocks(0) == 60)?;
+    set(3, "active")?;
+    set(4, "active")?;
+
+    // A new collector keeps the pause. It would empty the disk before it balances.
+    cluster.operate("gc pause repair")?;
+    cluster.operate("gc throttle balance 1M")?;
+    cluster.eggsrun(&["kill", "gc0"])?.ok()?;
+    set(0, "decommissioned")?;
+    let _collector = ImpatientCollector::start(cluster, 0)?;
+    until("balancing has an estimate", BOUND, || {
+        progress(balance)["seconds_left"].is_u64()
+    })?;
+    cluster.operate("gc throttle balance default")?;
+    until("the empty disks have blocks", BOUND, || {
+        blocks(3) + blocks(4) >= 50
+    })?;
+    ensure!(status()["files"] == 60, "repair is paused: {}", status());
+
+    cluster.operate("gc pause balance")?;
+    cluster.operate("gc throttle repair 2M")?;
+    cluster.operate("gc resume repair")?;
+    until("repair has an estimate", BOUND, || {
+        progress(repair)["seconds_left"].is_u64()
+    })?;
+    cluster.operate("gc throttle repair default")?;
+    until("the disk is empty", BOUND, || {
+        status()["files"] == 0 && progress(repair)["left"] == 0
+    })?;
+
+    cluster.cli(&["fsck"])?.ok()?;
+    for at in 0..3 {
+        cluster
+            .eggsrun(&["kill", disks()[at]["node"].as_str().unwrap_or_default()])?
+            .ok()?;
+    }
+    for file in files() {
+        let copy = cluster.scratch()?.join("copy");
+        cluster
+            .cli(&["get", &file.seed.to_string(), &copy.to_string_lossy()])?
+            .ok()?;
+        file.check(&fs::read(copy)?)
+            .map_err(|why| anyhow!("file {}: {why}", file.seed))?;
+    }
+    Ok(())
+}
