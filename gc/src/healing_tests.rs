@@ -296,7 +296,7 @@ fn collectors_divide_the_work_and_take_over() {
     let cluster = TestCluster::new();
     let files: Vec<InodeId> = (0..30)
         .map(|number| {
-            let directory = cluster.mkdir(ROOT, &format!("d{number}"), number);
+            let directory = cluster.mkdir(ROOT, &format!("d{number}"), 8 * number);
             cluster.write(directory, "f")
         })
         .collect();

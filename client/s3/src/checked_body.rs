@@ -44,6 +44,8 @@ pub struct CheckedBody {
     trailers: Option<TrailingHeaders>,
     sums: ChecksumHasher,
     md5: Option<Md5>,
+    /// The sums that were right, after the end. Clients expect them in the answer.
+    pub verified: Checksum,
 }
 
 impl CheckedBody {
@@ -73,6 +75,7 @@ impl CheckedBody {
             trailers,
             sums,
             md5,
+            verified: Checksum::default(),
         }
     }
 
@@ -114,6 +117,7 @@ impl CheckedBody {
         for (name, computed) in SUMS {
             self.compare(name, computed(&sums))?;
         }
+        self.verified = sums;
         self.compare("content-md5", md5.as_ref())
     }
 

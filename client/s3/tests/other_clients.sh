@@ -50,4 +50,8 @@ for root in ("s3:/", os.environ["EGGS_MOUNT"]):
 PYTHON
 echo "ok: DuckDB"
 
-s3s-e2e --json report.json || true
+# docs/use/s3.md gives the reasons for the tests that fail.
+NO_COLOR=1 s3s-e2e >suite.log 2>&1 || true
+grep -aE '^(PASSED|FAILED) .*/test_' suite.log | tee results
+diff <(sed -n 's|^FAILED.*/test_\(.*\)]|\1|p' results) <(printf '%s\n' put_object_with_checksum_algorithm assume_role object_tagging)
+echo "ok: s3s-e2e"

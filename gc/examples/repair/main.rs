@@ -17,14 +17,13 @@ use model::{ModelCluster, ModelCollector};
 const SAMPLE: u64 = 20;
 const TICK_US: u64 = 100_000;
 /// Disks, hosts, data blocks, parity blocks, and the limit of each collector in MB/s.
-const CASES: [(u64, u64, u8, u8, u64); 7] = [
+const CASES: [(u64, u64, u8, u8, u64); 6] = [
     (100, 20, 10, 4, 500),
     (1000, 100, 10, 4, 500),
     (10_000, 1000, 10, 4, 500),
     (1000, 100, 10, 4, 700),
     (1000, 100, 10, 4, 50),
     (1000, 100, 6, 3, 500),
-    (1000, 100, 16, 4, 500),
 ];
 
 fn main() {

@@ -23,6 +23,8 @@ fn help_mentions_every_verb() {
         "write",
         "mkdir",
         "cp",
+        "sync",
+        "audit",
         "find",
         "tree",
         "rm",

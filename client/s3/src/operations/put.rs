@@ -48,6 +48,11 @@ impl ObjectService {
             e_tag: Some(e_tag(object.version)),
             size: Some(size(object.version.size)),
             version_id: Some(object.version.to_string()),
+            checksum_crc32: body.verified.checksum_crc32,
+            checksum_crc32c: body.verified.checksum_crc32c,
+            checksum_crc64nvme: body.verified.checksum_crc64nvme,
+            checksum_sha1: body.verified.checksum_sha1,
+            checksum_sha256: body.verified.checksum_sha256,
             ..PutObjectOutput::default()
         })
     }

@@ -75,6 +75,11 @@ impl ObjectService {
         let part = part.finish().await.map_err(s3_error)?;
         Ok(UploadPartOutput {
             e_tag: Some(e_tag(part.version)),
+            checksum_crc32: body.verified.checksum_crc32,
+            checksum_crc32c: body.verified.checksum_crc32c,
+            checksum_crc64nvme: body.verified.checksum_crc64nvme,
+            checksum_sha1: body.verified.checksum_sha1,
+            checksum_sha256: body.verified.checksum_sha256,
             ..UploadPartOutput::default()
         })
     }

@@ -10,6 +10,7 @@ use eggs_meta_server::{InitialMembership, RunningServer, ServerConfig, start_cdc
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, EntryName};
 use eggs_proto::hello::Secret;
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, ClusterMap, Epoch, FeatureLevel, GroupInfo, InodeId,
@@ -78,6 +79,9 @@ impl Handler for FakeRegistry {
                 }
             }
             Ok(RegistryRequest::Keys) => Ok(RegistryReply::Keys(Vec::new())),
+            Ok(RegistryRequest::Settings) => {
+                Ok(RegistryReply::Settings(ClusterSettings::default()))
+            }
             Ok(RegistryRequest::Identities) => {
                 let served = self.map.lock();
                 Ok(RegistryReply::Identities(served.identities.clone()))

@@ -163,6 +163,11 @@ fn forbidden() -> Vec<RegistryRequest> {
             identity: identity(RenewalRule::ByClient),
         },
         RegistryRequest::Settings,
+        RegistryRequest::Work,
+        RegistryRequest::ReportWork {
+            node,
+            progress: Vec::new(),
+        },
         RegistryRequest::ChangeSetting {
             id: id(30),
             change: SettingChange::Limit {
@@ -200,7 +205,7 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
     let kinds: BTreeSet<&str> = forbidden().iter().map(RegistryRequest::kind).collect();
     let all = RegistryRequest::KINDS.iter().copied();
     let missing: Vec<&str> = all.filter(|kind| !kinds.contains(kind)).collect();
-    assert_eq!(missing, ["Map"]);
+    assert_eq!(missing, ["Map", "RateShare"]);
     for request in forbidden() {
         let answer = thief.registry::<RegistryReply>(&request, CALL).await;
         let denied = matches!(&answer, Err(GroupError::Refused(Refusal::Denied(_))));
