@@ -121,7 +121,8 @@ static int read_groups(struct eggs_list groups, struct eggs_map *map)
 	return groups.items.bad ? -EPROTO : 0;
 }
 
-static struct eggs_map *read_map(struct eggs_cluster *cluster, struct eggs_reader *r)
+static noinline_for_stack struct eggs_map *read_map(struct eggs_cluster *cluster,
+						    struct eggs_reader *r)
 {
 	struct eggs_map *map = kzalloc(sizeof(*map), GFP_KERNEL);
 	struct eggs_outcome outcome;
