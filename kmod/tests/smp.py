@@ -85,7 +85,7 @@ def look(own):
 def work(number, until):
     random.seed(number)
     done = wrong = 0
-    while time.monotonic() < until:
+    while time.monotonic() < until or (done < 10 and not wrong):
         action = random.choice([write, write, fill, check, check, rename, link, unlink, folders, look, look])
         try:
             action(f"own.{number}")
@@ -98,7 +98,7 @@ def work(number, until):
             wrong += 1
             print(error, flush=True)
     print(f"process {number}: {done} done", flush=True)
-    os._exit(wrong > 0 or done < 10)
+    os._exit(wrong > 0)
 
 
 for name in "ab":

@@ -201,13 +201,14 @@ async fn the_suite_of_object_store_0_13() -> Result<()> {
     root.put(&"suite/first".into(), "".into()).await?;
     let store = EggsStore::new(ObjectTree::open(root.tree().client().clone(), "/suite").await?);
     suite::put_get_delete_list(&store).await;
-    suite::put_opts(&store, true).await;
-    suite::put_get_attributes(&store).await;
-    suite::get_opts(&store).await;
-    suite::stream_get(&store).await;
     suite::list_with_delimiter(&store).await;
     suite::rename_and_copy(&store).await;
     suite::copy_if_not_exists(&store).await;
+    suite::stream_get(&store).await;
+    // These leave objects behind.
+    suite::put_opts(&store, true).await;
+    suite::put_get_attributes(&store).await;
+    suite::get_opts(&store).await;
     suite::multipart_out_of_order(&store).await;
     Ok(())
 }
