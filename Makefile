@@ -122,7 +122,7 @@ PROCESS_TESTS := package(eggs-harness) or binary(with_cluster)
 
 unit: deps-test
 	$(CARGO) nextest run --release --locked $(TESTS) -E 'not ($(PROCESS_TESTS))'
-	$(CARGO) test --release --locked --doc -p eggs-client -p eggs-object-store
+	$(CARGO) test --release --locked --doc --workspace
 
 # Starts real clusters, breaks them and looks at what is left.
 process-test: deps-test build

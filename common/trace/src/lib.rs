@@ -14,7 +14,7 @@
 //! use eggs_trace::{TraceContext, step};
 //!
 //! let (context, recorder) = TraceContext::recording(eggs_trace::new_id(), 100);
-//! context.scope(step(|| "boil water".to_owned(), async {})).await;
+//! context.scope(async { step(|| "boil water".to_owned(), async {}).await }).await;
 //! assert_eq!(recorder.steps()[0].name, "boil water");
 //! # }
 //! ```
