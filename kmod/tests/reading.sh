@@ -45,6 +45,16 @@ check "a mapping" guest 'python3 -c "
 import hashlib, mmap
 f = open(\"t/random.5000001\", \"rb\")
 assert hashlib.md5(mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)).digest() == hashlib.md5(f.read()).digest()"'
+# Each round frees pages that are full of random bytes, and the next one gets them.
+check "a mapping has zeros behind the end of the file" guest 'python3 -c "
+import ctypes, mmap, os
+for round in range(3):
+    with open(\"t/random.5000001\", \"rb\") as f:
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        size = len(f.read())
+        with mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_COPY) as pages:
+            end = ctypes.addressof(ctypes.c_char.from_buffer(pages)) + size
+            assert not any(ctypes.string_at(end, -size % mmap.PAGESIZE))"'
 check "space is shown" guest 'test "$(stat -f -c %b .)" -gt 0'
 check "a mount can be read-only" guest 'mount -o remount,ro /mnt/eggs && ! touch t/new 2>/dev/null && mount -o remount,rw /mnt/eggs'
 check "the secret is not shown" guest "! grep -rqf $WORK/cluster/secret/client /proc/mounts && ! dmesg | grep -qf $WORK/cluster/secret/client"

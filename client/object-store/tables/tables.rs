@@ -38,8 +38,7 @@ async fn two_writers(append: impl AsyncFn(Arc<EggsStore>, Range<i64>) -> Result<
 
 /// The libraries use different versions of Arrow.
 macro_rules! arrow_helpers {
-    () => {
-        #[allow(dead_code)]
+    (batch) => {
         fn batch(rows: Range<i64>) -> Result<arrow::array::RecordBatch> {
             let column = Arc::new(arrow::array::Int64Array::from_iter_values(rows));
             Ok(arrow::array::RecordBatch::try_from_iter([(
@@ -47,7 +46,8 @@ macro_rules! arrow_helpers {
                 column as _,
             )])?)
         }
-
+    };
+    (has_every_row_once) => {
         fn has_every_row_once(batches: &[arrow::array::RecordBatch]) {
             use arrow::{array::AsArray as _, datatypes::Int64Type};
             let columns = batches
@@ -69,7 +69,7 @@ macro_rules! arrow_helpers {
 #[tokio::test(flavor = "multi_thread")]
 async fn datafusion() -> Result<()> {
     use datafusion::{arrow, prelude::SessionContext};
-    arrow_helpers!();
+    arrow_helpers!(has_every_row_once);
     let run = async |store: Arc<EggsStore>, query: &str| {
         let session = SessionContext::new();
         session.register_object_store(&Url::parse("eggsfs://cluster")?, store);
@@ -97,7 +97,8 @@ async fn delta_lake() -> Result<()> {
     use deltalake_core::writer::{DeltaWriter as _, RecordBatchWriter};
     use deltalake_core::{DataType, DeltaTable, arrow, logstore::default_logstore};
     use object_store::{ObjectStoreExt as _, prefix::PrefixStore};
-    arrow_helpers!();
+    arrow_helpers!(batch);
+    arrow_helpers!(has_every_row_once);
     let url = Url::parse("eggsfs:///delta/")?;
     let open = |store: Arc<EggsStore>| {
         let of_table = Arc::new(PrefixStore::new(store.clone(), "delta"));
@@ -164,7 +165,8 @@ async fn lance() -> Result<()> {
     use datafusion::arrow;
     use lance::dataset::{InsertBuilder, WriteMode, WriteParams};
     use lance_table::io::commit::ConditionalPutCommitHandler;
-    arrow_helpers!();
+    arrow_helpers!(batch);
+    arrow_helpers!(has_every_row_once);
     let write = async |store, rows, mode| {
         let session = lance::session::Session::default();
         session
