@@ -3,7 +3,7 @@
 
 use std::sync::OnceLock;
 
-pub use crate::kv::Bug;
+pub use crate::storage::kv::Bug;
 
 static PLANTED: OnceLock<Bug> = OnceLock::new();
 

@@ -1,8 +1,11 @@
 //! The handle of one group's replica: propose, read, and watch the leader.
 
+pub(crate) mod change;
 pub(crate) mod lease;
 pub(crate) mod lease_read;
-pub(crate) mod reclaim;
+pub(crate) mod members;
+pub(crate) mod proposer;
+pub(crate) mod read_index;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,16 +22,15 @@ use tokio::time::Instant;
 
 use crate::LeaderLease;
 use crate::group::lease_read::LeaseReader;
-use crate::group::reclaim::ReclaimState;
-use crate::kv::{Bug, planted};
-use crate::log::GroupLog;
-use crate::members::{self, Members, Progress};
-use crate::proposer::Proposer;
+use crate::group::members::{Members, Progress};
+use crate::group::proposer::Proposer;
+use crate::group::read_index::ReadIndexes;
+use crate::node::space::PeerSpace;
 use crate::quiesce::{PeerMonitor, QuiesceState, ReplicaView, WakeResult};
-use crate::read_index::ReadIndexes;
-use crate::space::PeerSpace;
-use crate::state::{GroupReader, RestoreStatus, StateDb};
-use crate::types::{Raft, TypeConfig};
+use crate::storage::kv::{Bug, planted};
+use crate::storage::log::GroupLog;
+use crate::storage::state::{GroupReader, Raft, ReclaimState, RestoreStatus, StateDb};
+use crate::types::TypeConfig;
 use crate::{ProposeError, ReadError, Timing};
 
 /// Delay before the leader asks a quorum again to confirm its leadership.

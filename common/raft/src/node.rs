@@ -1,7 +1,13 @@
 //! All replicas of one process: start, shutdown, and access to each group.
 
+pub(crate) mod admin;
+pub(crate) mod backup;
 pub mod lost_store;
 pub(crate) mod maintenance;
+pub(crate) mod reclaim;
+pub(crate) mod scrub;
+pub(crate) mod space;
+pub(crate) mod start;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -15,14 +21,14 @@ use eggs_proto::{GroupId, NodeId};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
-use crate::backup::{DigestStore, PinnedStates};
 use crate::fatal::FaultReporter;
-use crate::log::LogDb;
 use crate::net::{PeerLinks, PeerServer};
+use crate::node::backup::{DigestStore, PinnedStates};
+use crate::node::space::PeerSpace;
+use crate::node::start::NodeBuilder;
 use crate::quiesce::PeerMonitor;
-use crate::space::PeerSpace;
-use crate::start::NodeBuilder;
-use crate::state::StateDb;
+use crate::storage::log::LogDb;
+use crate::storage::state::StateDb;
 use crate::{Group, GroupSpec, Limits, NodeConfig, StartError, Transport};
 
 /// Time limit for other nodes to take over leadership during a shutdown.

@@ -25,7 +25,7 @@ use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::types::Raft;
+use crate::storage::state::Raft;
 
 /// Until the end of this lease no other replica leads, even if this one fails.
 #[derive(Clone, Copy, Debug)]

@@ -9,8 +9,8 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::Linearizer;
 
 use crate::group::lease::LeaseState;
-use crate::state::GroupSlot;
-use crate::types::{Raft, TypeConfig};
+use crate::storage::state::{GroupSlot, Raft};
+use crate::types::TypeConfig;
 use crate::{ReadError, Timing};
 
 /// The index that this replica must have applied before a read, if it leads. `None` if no quorum

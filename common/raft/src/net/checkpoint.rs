@@ -10,9 +10,9 @@ use eggs_proto::{GroupId, NodeId};
 use tokio::sync::{Mutex, oneshot};
 
 use super::wire::{self, CheckpointEnd, CheckpointPart, PeerRequest, PeerResponse};
-use crate::blocking;
-use crate::state::{Checkpoint, ChunkWriter, GroupView, StateDb};
-use crate::types::{Raft, Snapshot, SnapshotMeta, TypeConfig, Vote};
+use crate::storage::blocking;
+use crate::storage::state::{Checkpoint, ChunkWriter, GroupView, Raft, Snapshot, StateDb};
+use crate::types::{SnapshotMeta, TypeConfig, Vote};
 use crate::{Transport, TransportError};
 
 /// Time limit for sending one chunk.

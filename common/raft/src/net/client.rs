@@ -24,9 +24,8 @@ use super::checkpoint::{self, CheckpointTarget};
 use super::commit_index::{AnnouncedCommit, CommitDelay, CommitNotices, committed_end};
 use super::link::PeerLink;
 use super::wire::{PeerRequest, PeerResponse};
-use crate::group::reclaim::ReclaimState;
-use crate::state::Checkpoint;
-use crate::types::{Snapshot, TypeConfig, Vote};
+use crate::storage::state::{Checkpoint, ReclaimState, Snapshot};
+use crate::types::{TypeConfig, Vote};
 use crate::{Timing, Transport};
 
 /// Time limit for a follower to append entries durably.

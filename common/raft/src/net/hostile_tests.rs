@@ -21,8 +21,8 @@ use super::wire::{
     self, CheckpointEnd, CheckpointPart, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse,
     QuiesceRequest,
 };
-use crate::codec;
-use crate::state::{RowChunk, for_each};
+use crate::storage::codec;
+use crate::storage::state::{RowChunk, for_each};
 use crate::types::{LogEntry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Vote};
 
 /// Mutations per test run.

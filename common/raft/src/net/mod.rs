@@ -12,10 +12,13 @@ mod commit_index;
 #[cfg(test)]
 mod hostile_tests;
 mod link;
+pub(crate) mod memory_transport;
 mod reachability;
+pub(crate) mod rpc_transport;
 mod server;
 #[cfg(test)]
 mod tests;
+pub(crate) mod transport;
 pub(crate) mod wire;
 
 pub(crate) use ask_space::ask_space;

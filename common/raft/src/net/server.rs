@@ -15,16 +15,15 @@ use super::CommitNotices;
 use super::checkpoint::CheckpointReceiver;
 use super::wire::{self, PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse};
 use crate::ReadError;
-use crate::backup::DigestStore;
 use crate::fatal::FaultReporter;
 use crate::group::lease_read::LeaseReader;
-use crate::group::reclaim::ReclaimState;
+use crate::node::backup::DigestStore;
+use crate::node::scrub::check_own_digest;
+use crate::node::space::PeerSpace;
 use crate::quiesce::{
     ElectionPolicy, PeerMonitor, QuiesceState, ReplicaView, WakeResult, answer_quiesce,
 };
-use crate::scrub::check_own_digest;
-use crate::space::PeerSpace;
-use crate::state::StateDb;
+use crate::storage::state::{ReclaimState, StateDb};
 
 /// Time limit for one request, so that a slow one does not delay the other responses of its frame.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

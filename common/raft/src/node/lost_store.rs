@@ -15,7 +15,7 @@ use eggs_durable::sync_directory;
 use rustix::fs::statvfs;
 
 use crate::StartError;
-use crate::blocking::spawn_blocking;
+use crate::storage::blocking::spawn_blocking;
 
 /// Directory of the store, below the directory of its process.
 pub const STORE: &str = "raft";

@@ -15,10 +15,10 @@ use tokio::time::Instant;
 
 use crate::Limits;
 use crate::group::Group;
-use crate::group::reclaim;
-use crate::members::MemberChange;
+use crate::group::members::MemberChange;
 use crate::node::NodeInner;
-use crate::state::CompactionPolicy;
+use crate::node::reclaim;
+use crate::storage::state::CompactionPolicy;
 
 const ROUND: Duration = Duration::from_secs(1);
 /// A node must be up to date for this long before it gets its groups back.

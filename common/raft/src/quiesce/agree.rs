@@ -12,7 +12,7 @@ use super::quiesce_state::QuiesceState;
 use crate::group::Group;
 use crate::net::{PeerRequest, PeerResponse, QuiesceRequest};
 use crate::node::NodeInner;
-use crate::types::Raft;
+use crate::storage::state::Raft;
 
 /// A group quiesces after this time without work.
 pub(crate) const IDLE: Duration = Duration::from_millis(1500);

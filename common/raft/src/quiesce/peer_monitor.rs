@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::election_policy::{ElectionPolicy, LeaderTimeouts, LeaderView, Successor};
 use super::failure_detector::{Detector, PeerStatus};
 use super::quiesce_state::QuiesceState;
-use crate::types::Raft;
+use crate::storage::state::Raft;
 use crate::{Timing, Transport};
 
 /// Interval of the probes to a peer.
@@ -111,12 +111,12 @@ impl PeerMonitor {
     fn successor(&self, of: ReplicaView<'_>) -> Successor {
         let members = {
             let metrics = of.raft.metrics();
-            crate::members::Members::of(&metrics.borrow_watched().membership_config)
+            crate::group::members::Members::of(&metrics.borrow_watched().membership_config)
         };
         let detector = self.detector();
         let lives = |id: &NodeId| *id == self.node || detector.status(*id).is_alive();
         let living: BTreeSet<NodeId> = members.target.into_iter().filter(lives).collect();
-        if crate::members::preferred(of.group, &living) == Some(self.node) {
+        if crate::group::members::preferred(of.group, &living) == Some(self.node) {
             Successor::This
         } else {
             Successor::Other

@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::kv::{Bug, planted};
+use crate::storage::kv::{Bug, planted};
 
 /// Result of [`QuiesceState::touch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

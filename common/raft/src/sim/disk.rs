@@ -252,7 +252,7 @@ impl DiskImage {
                 data = Data::clone(older);
             }
             Rot::OtherTail => {
-                let key = (FACTS, crate::log::BATCH_KEY.to_vec());
+                let key = (FACTS, crate::storage::log::BATCH_KEY.to_vec());
                 if batch(&data) != self.promised() {
                     return None;
                 }
@@ -267,13 +267,14 @@ impl DiskImage {
     /// Number of the last batch that the mark covers.
     fn promised(&self) -> Option<u64> {
         let mark = self.0.mark.as_ref()?;
-        let slots = [0, MARK_BYTES / 2].map(|at| crate::log::slot_number(&mark[at..at + 32]));
+        let slots =
+            [0, MARK_BYTES / 2].map(|at| crate::storage::log::slot_number(&mark[at..at + 32]));
         slots.into_iter().flatten().max()
     }
 }
 
 fn batch(data: &Data) -> Option<u64> {
-    let value = data.get(&(FACTS, crate::log::BATCH_KEY.to_vec()))?;
+    let value = data.get(&(FACTS, crate::storage::log::BATCH_KEY.to_vec()))?;
     Some(u64::from_le_bytes(*value.first_chunk::<8>()?))
 }
 

@@ -12,7 +12,7 @@ pub(crate) mod store;
 
 use parking_lot::Mutex;
 
-pub use crate::kv::Bug;
+pub use crate::storage::kv::Bug;
 pub use disk::{Disk, DiskImage, Rot};
 pub(crate) use promise::{check_promises, forget_promises, record_promises};
 

@@ -7,8 +7,8 @@ use eggs_proto::GroupId;
 
 use super::disk::disk_at;
 use crate::StartError;
-use crate::codec;
-use crate::log::{LogChange, RecoveredLog, WriteJob};
+use crate::storage::codec;
+use crate::storage::log::{LogChange, RecoveredLog, WriteJob};
 
 #[derive(Clone, Default)]
 pub(super) struct DiskPromises(BTreeMap<GroupId, GroupPromise>);

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::disk::{CRASHED, Data, Disk, Inner, Versions, disk_at};
 use super::planted;
-use crate::kv::Bug;
-use crate::rocks::StoreKind;
+use crate::storage::kv::Bug;
+use crate::storage::rocks::StoreKind;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]

@@ -1,0 +1,155 @@
+//! Membership changes, executed by the leader's replica.
+//!
+//! **Invariant:** a step is based on a committed membership, and takes effect only if that
+//! membership is still the newest.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_proto::NodeId;
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardToLeader, RaftError};
+use openraft::raft::Precondition;
+use openraft::{ChangeMembers, EmptyNode, Instant as _};
+use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
+
+use crate::group::members::{
+    ChangeContext, ChangeError, ChangeStep, MemberChange, Members, Progress,
+};
+use crate::group::{Group, Replica};
+use crate::types::{LogId, TypeConfig};
+
+/// Members of a group that woke within this time may not have answered a heartbeat yet.
+const JUST_WOKEN: Duration = Duration::from_secs(1);
+
+impl Group {
+    /// Executes one step of a membership change on the leader. A step that is already done succeeds
+    /// at once, so callers may repeat it. A step that misses the `deadline` continues.
+    pub async fn change_members(
+        &self,
+        change: MemberChange,
+        deadline: std::time::Instant,
+    ) -> Result<(), ChangeError> {
+        let Ok(turn) = Arc::clone(&self.replica.changing).try_lock_owned() else {
+            return Err(ChangeError::Busy);
+        };
+        self.wake(Instant::from_std(deadline)).await;
+        let replica = Arc::clone(&self.replica);
+        let task = tokio::spawn(async move { replica.change(change, turn).await });
+        match tokio::time::timeout_at(Instant::from_std(deadline), task).await {
+            Ok(Ok(changed)) => changed,
+            Ok(Err(_)) => Err(ChangeError::Stopped), // the runtime is shutting down
+            Err(_) => Err(ChangeError::Deadline),
+        }
+    }
+}
+
+impl Replica {
+    /// What this leader knows about its members, and the log id of that membership.
+    pub(crate) fn change_context(&self) -> Option<(ChangeContext, Option<LogId>)> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if metrics.current_leader != Some(self.node.get()) {
+            return None;
+        }
+        let members = Members::of(&metrics.membership_config);
+        let all = members.voters.iter().chain(&members.learners);
+        let rested = self.quiesce_state.was_quiesced_within(JUST_WOKEN);
+        let progress = all.map(|node| {
+            let matched = metrics.replication.as_ref();
+            let matched = matched.and_then(|all| all.get(&node.get())?.as_ref());
+            let heard = metrics.heartbeat.as_ref();
+            let heard = heard.and_then(|all| all.get(&node.get())?.as_ref());
+            let heard = heard.map(|at| at.elapsed());
+            // Members of a quiesced group get no heartbeats. Their processes answer probes instead.
+            let probe = self.monitor.heard(*node).filter(|_| rested);
+            let progress = Progress {
+                matched: matched.map(LogId::index),
+                heard: heard.into_iter().chain(probe).min(),
+            };
+            (*node, progress)
+        });
+        let change_context = ChangeContext {
+            node: self.node,
+            progress: progress.collect(),
+            last_log: metrics.last_log_index.unwrap_or(0),
+            members,
+        };
+        Some((change_context, *metrics.membership_config.log_id()))
+    }
+
+    fn not_leader(&self) -> ChangeError {
+        let metrics = self.raft.server_metrics();
+        let leader = metrics.borrow_watched().current_leader;
+        ChangeError::NotLeader {
+            leader: leader.and_then(NodeId::from_u64),
+        }
+    }
+
+    async fn change(
+        &self,
+        change: MemberChange,
+        _turn: OwnedMutexGuard<()>,
+    ) -> Result<(), ChangeError> {
+        let (change_context, version) = self.change_context().ok_or_else(|| self.not_leader())?;
+        let committed = self.raft.metrics().borrow_watched().local_committed;
+        if version > committed {
+            return Err(ChangeError::Busy);
+        }
+        let step = change_context.decide(change)?;
+        let members = match step {
+            ChangeStep::Done => return Ok(()),
+            ChangeStep::HandOver(successor) => {
+                tracing::info!(group = %self.group, %successor, "transfers leadership, because this replica leaves the group");
+                self.hand_over(successor).await;
+                return Err(ChangeError::NotLeader {
+                    leader: Some(successor),
+                });
+            }
+            ChangeStep::Learn(node) => ChangeMembers::AddNodes([(node.get(), EmptyNode {})].into()),
+            ChangeStep::Forget(node) => ChangeMembers::RemoveNodes([node.get()].into()),
+            ChangeStep::Vote(voters) => {
+                let voters: BTreeSet<u64> = voters.iter().map(|node| node.get()).collect();
+                ChangeMembers::ReplaceAllVoters(voters)
+            }
+        };
+        tracing::info!(group = %self.group, ?change, "changing the members");
+        // `false`: voters that leave do not stay as learners.
+        let condition = Precondition::LastMembershipLogId {
+            last_membership_log_id: version,
+        };
+        let changed = self
+            .raft
+            .change_membership_if(members, false, [condition])
+            .await;
+        match changed {
+            Ok(_) => Ok(()),
+            Err(RaftError::APIError(error)) => Err(refused(&error)),
+            Err(RaftError::Fatal(_)) => Err(ChangeError::Stopped),
+        }
+    }
+}
+
+fn refused(error: &ClientWriteError<TypeConfig>) -> ChangeError {
+    match error {
+        ClientWriteError::ForwardToLeader(forward)
+        | ClientWriteError::LogEntryDiscarded(forward) => not_leader(forward),
+        ClientWriteError::PreconditionFailed(_) => ChangeError::Busy,
+        ClientWriteError::ChangeMembershipError(error) => match error {
+            ChangeMembershipError::LearnerNotFound(missing) => {
+                NodeId::from_u64(missing.node_id).map_or(ChangeError::Busy, ChangeError::NotMember)
+            }
+            // All others mean that the last change, or this leader's first entry, is not committed
+            // yet.
+            _ => ChangeError::Busy,
+        },
+    }
+}
+
+fn not_leader(forward: &ForwardToLeader<TypeConfig>) -> ChangeError {
+    ChangeError::NotLeader {
+        leader: forward.leader_id.and_then(NodeId::from_u64),
+    }
+}

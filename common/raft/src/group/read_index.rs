@@ -1,0 +1,216 @@
+//! Read index: a follower reads linearizably without writing to the log.
+//!
+//! The follower asks the leader for its read index, applies the log up to it, and answers from its
+//! own state. The leader returns its last applied index under a valid lease, or the commit index
+//! after a quorum has confirmed its leadership. See section 6.4 of [Ongaro's
+//! thesis](https://web.stanford.edu/~ouster/cgi-bin/papers/OngaroPhD.pdf).
+//!
+//! Reads that wait at the same time share one request. A read that arrives while a request is in
+//! flight waits for the next one, because the leader may have determined the index before that read
+//! began.
+//!
+//! **Invariant:** a read index covers every command that was answered before the reads that use it
+//! began.
+//! **Invariant:** a replica that is installing a checkpoint serves no reads.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_machine::StoreRead;
+use eggs_proto::{GroupId, NodeId};
+use openraft::async_runtime::WatchReceiver;
+use openraft::metrics::WaitError;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::group::lease_read::LeaseReader;
+use crate::net::{PeerLinks, PeerRequest, PeerResponse};
+use crate::storage::kv::{Bug, planted};
+use crate::storage::state::GroupReader;
+use crate::{Group, ReadError};
+
+/// Maximum number of waiting reads per group. Further reads fail with [`ReadError::Overloaded`].
+const WAITING_MAX: usize = 4096;
+
+/// The index that a replica must have applied before a read. It is valid only for reads that began
+/// before it was requested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadPoint {
+    index: u64,
+}
+
+type IndexResult = Result<u64, ReadError>;
+
+#[derive(Default)]
+struct WaitingReads {
+    /// Reads that share the next request.
+    waiting: Vec<oneshot::Sender<IndexResult>>,
+    /// True if a task is sending requests.
+    asking: bool,
+}
+
+/// Requests the read indexes of one group.
+pub(crate) struct ReadIndexes {
+    group: GroupId,
+    local: Arc<LeaseReader>,
+    peer_links: Arc<PeerLinks>,
+    round: Mutex<WaitingReads>,
+}
+
+impl ReadIndexes {
+    pub(crate) fn new(
+        group: GroupId,
+        local: Arc<LeaseReader>,
+        peer_links: Arc<PeerLinks>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            group,
+            local,
+            peer_links,
+            round: Mutex::default(),
+        })
+    }
+
+    /// Returns an index that is requested after this call.
+    async fn next(self: &Arc<Self>, deadline: Instant) -> IndexResult {
+        let (answer, answered) = oneshot::channel();
+        {
+            let mut round = self.round.lock();
+            if round.waiting.len() >= WAITING_MAX {
+                return Err(ReadError::Overloaded);
+            }
+            round.waiting.push(answer);
+            if !round.asking {
+                round.asking = true;
+                tokio::spawn(Arc::clone(self).ask_all());
+            }
+        }
+        match tokio::time::timeout_at(deadline, answered).await {
+            Ok(Ok(index)) => index,
+            Ok(Err(_)) => Err(ReadError::Stopped),
+            Err(_) => Err(ReadError::Deadline),
+        }
+    }
+
+    /// Sends requests until no read waits.
+    async fn ask_all(self: Arc<Self>) {
+        loop {
+            tokio::task::yield_now().await; // let other ready reads join
+            let waiting = {
+                let mut round = self.round.lock();
+                round.waiting.retain(|answer| !answer.is_closed());
+                round.asking = !round.waiting.is_empty();
+                std::mem::take(&mut round.waiting)
+            };
+            if waiting.is_empty() {
+                return;
+            }
+            let index = self.ask().await;
+            for answer in waiting {
+                let _ = answer.send(index.clone()); // the reader may have given up
+            }
+        }
+    }
+
+    async fn ask(&self) -> IndexResult {
+        // A lost request delays the reads after it, so the timeout is short.
+        let timeout = Duration::from_millis(self.local.timing.election_ms_min);
+        let known = self
+            .local
+            .raft
+            .server_metrics()
+            .borrow_watched()
+            .current_leader;
+        let Some(leader) = known.and_then(NodeId::from_u64) else {
+            return Err(ReadError::NotLeader { leader: None });
+        };
+        if leader == self.local.node {
+            return self.local.index(timeout).await;
+        }
+        let link = self.peer_links.read_link(leader);
+        let request = PeerRequest::ReadIndex.encode();
+        match link.ask(self.group, request, timeout).await {
+            Ok(PeerResponse::ReadIndex(index)) => Ok(index),
+            Ok(PeerResponse::NotLeading { leader }) => Err(ReadError::NotLeader {
+                leader: leader.and_then(NodeId::from_u64),
+            }),
+            Ok(PeerResponse::Late) => Err(ReadError::Deadline),
+            Ok(
+                PeerResponse::Append(_)
+                | PeerResponse::Vote(_)
+                | PeerResponse::Transfer(_)
+                | PeerResponse::CheckpointNext
+                | PeerResponse::CheckpointRestart
+                | PeerResponse::CheckpointDone(_)
+                | PeerResponse::VotesPaused
+                | PeerResponse::NoSuchGroup
+                | PeerResponse::Stopped
+                | PeerResponse::Malformed
+                | PeerResponse::Space(_)
+                | PeerResponse::Quiesced
+                | PeerResponse::StaysAwake
+                | PeerResponse::HasLeader
+                | PeerResponse::Probe(_)
+                | PeerResponse::Reclaimed
+                | PeerResponse::Digest(_),
+            )
+            | Err(_) => Err(ReadError::NotLeader {
+                leader: Some(leader),
+            }),
+        }
+    }
+}
+
+impl Group {
+    /// Waits until a [`Group::read_at`] is linearizable on this replica. A follower asks the leader
+    /// for the read index.
+    pub async fn ready_to_read_anywhere(
+        &self,
+        deadline: std::time::Instant,
+    ) -> Result<ReadPoint, ReadError> {
+        let deadline = Instant::from_std(deadline);
+        let index = if planted(Bug::ReadIndexIgnored) {
+            0
+        } else if self.is_leader() {
+            self.confirm_leadership(deadline.into_std()).await?;
+            0 // it has applied everything that was answered
+        } else {
+            let index = self.replica.indexes.next(deadline).await?;
+            self.until_applied(index, deadline).await?;
+            index
+        };
+        self.check_readable().map(|()| ReadPoint { index })
+    }
+
+    async fn until_applied(&self, index: u64, deadline: Instant) -> Result<(), ReadError> {
+        if self.replica.lease_reader.slot.applied_index() >= Some(index) {
+            return Ok(());
+        }
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let applied = self.replica.raft.wait(Some(timeout));
+        match applied
+            .applied_index_at_least(Some(index), "a read index")
+            .await
+        {
+            Ok(_) => Ok(()),
+            Err(WaitError::Timeout(..)) => Err(ReadError::Deadline),
+            Err(WaitError::ShuttingDown) => Err(ReadError::Stopped),
+        }
+    }
+
+    /// Reads one consistent snapshot of this replica. `None` if the state has not reached `point`
+    /// or is being replaced by a checkpoint. The caller then asks another replica.
+    pub fn read_at<R, F>(&self, point: ReadPoint, read: F) -> Option<R>
+    where
+        F: FnOnce(&dyn StoreRead) -> R,
+    {
+        let (state, group) = (&self.replica.state, self.replica.group);
+        let slot = &self.replica.lease_reader.slot;
+        if let Some(reader) = GroupReader::at_index(state, group, slot, point.index) {
+            return Some(read(&reader));
+        }
+        let (view, applied_index) = state.complete_view(group, slot).ok()??;
+        (applied_index >= point.index).then(|| read(&view))
+    }
+}

@@ -1,0 +1,97 @@
+//! Digests of a group's replicas at the same log index. Each replica computes its own when it
+//! applies the system entry.
+//!
+//! **Invariant:** the group only waits until the snapshot to read is taken, not for the digest.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use eggs_proto::GroupId;
+use eggs_proto::meta::StateDigest;
+use parking_lot::{Mutex, MutexGuard};
+
+use crate::storage::state::{GroupView, StateDb};
+
+/// Maximum number of concurrent digests per process. Further ones are skipped, and the caller asks
+/// again.
+const AT_ONCE_MAX: usize = 8;
+
+/// A digest, and the id of its system entry.
+struct GroupDigest {
+    id: u64,
+    digest: StateDigest,
+    took: Duration,
+}
+
+/// The last digest of each group.
+#[derive(Default)]
+pub(crate) struct DigestStore {
+    made: Mutex<BTreeMap<GroupId, GroupDigest>>,
+    running: AtomicUsize,
+}
+
+impl DigestStore {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupDigest>> {
+        self.made.lock()
+    }
+
+    /// The digest for a system entry, if it is finished.
+    pub(crate) fn of(&self, group: GroupId, id: u64) -> Option<StateDigest> {
+        let made = self.lock();
+        let made = made.get(&group)?;
+        (made.id == id).then(|| made.digest.clone())
+    }
+
+    /// Duration of the group's last digest.
+    pub(crate) fn took(&self, group: GroupId) -> Duration {
+        let made = self.lock();
+        made.get(&group).map_or(Duration::ZERO, |made| made.took)
+    }
+
+    /// Begins a digest of the state as of `index`.
+    pub(crate) fn begin(
+        self: &Arc<Self>,
+        state: &Arc<StateDb>,
+        (group, index): (GroupId, u64),
+        id: u64,
+    ) {
+        if self.running.fetch_add(1, Ordering::Relaxed) >= AT_ONCE_MAX {
+            self.running.fetch_sub(1, Ordering::Relaxed);
+            return;
+        }
+        let (this, state) = (Arc::clone(self), Arc::clone(state));
+        let (held, holds) = mpsc::sync_channel(1);
+        let work = move || {
+            let view = GroupView::moment(&state, group);
+            let _ = held.send(()); // the snapshot exists, so the group continues
+            let began = Instant::now();
+            match view.digest() {
+                Ok(tables) => {
+                    let digest = StateDigest { index, tables };
+                    let took = began.elapsed();
+                    this.lock().insert(group, GroupDigest { id, digest, took });
+                }
+                Err(fault) => {
+                    tracing::warn!(%group, %fault, "cannot compute the digest of the state")
+                }
+            }
+            this.running.fetch_sub(1, Ordering::Relaxed);
+        };
+        #[cfg(feature = "sim")]
+        let spawned: std::io::Result<()> = Ok(work());
+        #[cfg(not(feature = "sim"))]
+        let spawned = std::thread::Builder::new()
+            .name("digest".into())
+            .spawn(work);
+        match spawned {
+            // An error means that the thread has ended, so there is no snapshot to wait for.
+            Ok(_) => drop(holds.recv()),
+            Err(cause) => {
+                self.running.fetch_sub(1, Ordering::Relaxed);
+                tracing::warn!(%group, %cause, "cannot start the thread of a digest");
+            }
+        }
+    }
+}

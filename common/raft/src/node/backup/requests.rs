@@ -1,0 +1,115 @@
+//! Answers requests of backups, restores and comparisons.
+
+use std::time::{Duration, Instant};
+
+use eggs_proto::meta::{MetaReply, RestoreState, RestoreStep};
+use eggs_proto::{CallError, CallResult, GroupId, Time};
+use openraft::errors::{ClientWriteError, RaftError};
+
+use crate::storage::state::{GroupView, restore_state};
+use crate::storage::system_entry::SystemEntry;
+use crate::{Group, Node, ReadError};
+
+/// Time limit for a leader to confirm its leadership.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl Node {
+    /// Pins the state of all groups that this node leads.
+    pub(crate) async fn pin(&self, pin: u64, deadline: Instant) -> CallResult<MetaReply> {
+        let deadline = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
+        let led = self.groups().filter(Group::is_leader);
+        let ready = led.map(|group| async move {
+            let ready = group.ready_to_read(deadline).await;
+            ready.is_ok().then(|| group.id())
+        });
+        let ready = futures::future::join_all(ready).await;
+        let groups = ready.into_iter().flatten().collect();
+        let pinned = self.shared.pins.pin(&self.shared.state, pin, groups);
+        pinned.await.map(MetaReply::Pinned)
+    }
+
+    /// Makes all replicas of a group compute a digest.
+    pub(crate) async fn compute_digests(
+        &self,
+        (group, id): (GroupId, u64),
+        deadline: Instant,
+    ) -> CallResult<MetaReply> {
+        let group = self.group(group).ok_or(CallError::NotHosted)?;
+        group
+            .propose_system(&SystemEntry::Digest { id }, deadline)
+            .await?;
+        Ok(MetaReply::Done)
+    }
+
+    /// Executes one step of a restore.
+    pub(crate) async fn restore(
+        &self,
+        (group, restore): (GroupId, u64),
+        step: RestoreStep,
+        deadline: Instant,
+    ) -> CallResult<MetaReply> {
+        let group = self.group(group).ok_or(CallError::NotHosted)?;
+        let entry = match step {
+            RestoreStep::Look => return group.look(deadline).await.map(MetaReply::Restoring),
+            RestoreStep::Begin => SystemEntry::RestoreBegin { restore },
+            RestoreStep::Part { sequence, chunk } => SystemEntry::RestorePart {
+                restore,
+                sequence,
+                now: now(),
+                chunk,
+            },
+            RestoreStep::End { parts } => SystemEntry::RestoreEnd { restore, parts },
+        };
+        let reply = group.propose_system(&entry, deadline).await?;
+        let state = postcard::from_bytes(&reply)
+            .map_err(|_| CallError::Unavailable("the reply does not decode".into()))?;
+        Ok(MetaReply::Restoring(state))
+    }
+}
+
+fn now() -> Time {
+    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
+    let ms = since.map_or(0, |since| since.as_millis());
+    Time(u64::try_from(ms).unwrap_or(u64::MAX))
+}
+
+impl Group {
+    async fn look(&self, deadline: Instant) -> CallResult<RestoreState> {
+        match self.confirm_leadership(deadline).await {
+            Ok(()) => {}
+            Err(ReadError::NotLeader { leader }) => return Err(CallError::NotLeader { leader }),
+            Err(ReadError::Deadline | ReadError::Overloaded) => return Err(CallError::Deadline),
+            Err(error @ (ReadError::Stopped | ReadError::Restoring)) => {
+                return Err(CallError::Unavailable(error.to_string()));
+            }
+        }
+        let view = GroupView::moment(&self.replica.state, self.replica.group);
+        restore_state(&view, self.replica.machine.as_ref())
+            .map_err(|fault| CallError::Unavailable(fault.to_string()))
+    }
+
+    /// Proposes a system entry and waits for this replica's reply.
+    pub(crate) async fn propose_system(
+        &self,
+        entry: &SystemEntry,
+        deadline: Instant,
+    ) -> CallResult<Vec<u8>> {
+        self.wake(deadline.into()).await; // a quiesced leader needs a new lease
+        let writing = self.replica.raft.client_write(entry.encode());
+        let written = tokio::time::timeout_at(deadline.into(), writing).await;
+        match written.map_err(|_| CallError::Deadline)? {
+            Ok(response) => Ok(response.data.0.into_iter().next().unwrap_or_default()),
+            Err(RaftError::APIError(
+                ClientWriteError::ForwardToLeader(forward)
+                | ClientWriteError::LogEntryDiscarded(forward),
+            )) => Err(CallError::NotLeader {
+                leader: forward.leader_id.and_then(eggs_proto::NodeId::from_u64),
+            }),
+            Err(RaftError::APIError(
+                error @ (ClientWriteError::ChangeMembershipError(_)
+                | ClientWriteError::PreconditionFailed(_)),
+            )) => Err(CallError::Unavailable(error.to_string())),
+            Err(RaftError::Fatal(_)) => Err(CallError::Unavailable("the group has stopped".into())),
+        }
+    }
+}

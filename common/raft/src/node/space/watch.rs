@@ -1,0 +1,128 @@
+//! Monitors the own disk and the peers' space levels, and transfers leadership away from a full
+//! disk.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use eggs_proto::NodeId;
+use eggs_proto::registry::{SpaceLevel, SpaceReport};
+use tokio::time::Instant;
+
+use super::disk;
+use super::space_level::{DiskSpace, ReserveAction, SpaceThresholds};
+use crate::Transport;
+use crate::net::ask_space;
+use crate::node::NodeInner;
+use crate::node::maintenance;
+use crate::storage::blocking::spawn_blocking;
+
+/// Interval of the checks.
+const ROUND: Duration = Duration::from_millis(500);
+/// Peers are asked at every second check.
+const ASK_EVERY: u32 = 2;
+const ASK_TIMEOUT: Duration = Duration::from_millis(900);
+/// Minimum interval between compactions of the log store while space is low.
+const COMPACT_EVERY: Duration = Duration::from_secs(30);
+/// Leadership transfers per check.
+const TRANSFERS_PER_ROUND: usize = 32;
+
+/// Runs until the node is dropped.
+pub(crate) async fn run(node: Weak<NodeInner>, transport: Arc<dyn Transport>) {
+    let mut rounds = tokio::time::interval(ROUND);
+    rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut compacted: Option<Instant> = None;
+    for round in 0_u32.. {
+        rounds.tick().await;
+        let Some(node) = node.upgrade() else {
+            return;
+        };
+        if round.is_multiple_of(ASK_EVERY) {
+            ask_peers(&node, &transport);
+        }
+        look(&node).await;
+        let level = node.space.own().level;
+        if level == SpaceLevel::Ample {
+            continue;
+        }
+        hand_over(&node).await;
+        if level == SpaceLevel::Low && compacted.is_none_or(|at| at.elapsed() > COMPACT_EVERY) {
+            compacted = Some(Instant::now());
+            let log = Arc::clone(&node.log);
+            spawn_blocking(move || log.compact());
+        }
+    }
+}
+
+/// Reads the own disk's space and adjusts the reserve.
+async fn look(node: &Arc<NodeInner>) {
+    let (dir, reserve) = (node.dir.clone(), node.limits.reserve_bytes);
+    let looked = spawn_blocking(move || {
+        let disk = disk::look(&dir)?;
+        let thresholds = SpaceThresholds::of(disk.capacity_bytes, reserve);
+        let decided = thresholds.reserve(&disk);
+        disk::settle(&dir, decided)?;
+        Ok::<_, std::io::Error>((disk, thresholds, decided))
+    });
+    match looked.await {
+        Ok(Ok((disk, thresholds, decided))) => note(node, &disk, &thresholds, decided),
+        // If the disk cannot be read, writes to it fail as well. The stores report that.
+        Ok(Err(error)) => tracing::debug!(%error, "cannot read the free disk space"),
+        Err(error) => tracing::debug!(%error, "the check of the disk space failed"),
+    }
+}
+
+fn note(node: &NodeInner, disk: &DiskSpace, thresholds: &SpaceThresholds, decided: ReserveAction) {
+    let before = node.space.own().level;
+    let level = thresholds.level(before, disk);
+    let (available_bytes, capacity_bytes) = (disk.room(), disk.capacity_bytes);
+    node.space.set_own(SpaceReport {
+        level,
+        available_bytes,
+        capacity_bytes,
+    });
+    let dir = node.dir.display();
+    match decided {
+        ReserveAction::Keep => {}
+        ReserveAction::Make(bytes) => tracing::info!(%dir, bytes, "reserved disk space"),
+        ReserveAction::GiveBack => tracing::warn!(%dir, "released the reserved disk space"),
+    }
+    if level > before {
+        tracing::warn!(%dir, available_bytes, ?level, "little space is left for metadata");
+    } else if level < before {
+        tracing::info!(%dir, available_bytes, ?level, "there is space for metadata again");
+    }
+}
+
+/// Asks all peers that share a group with this process. Does not wait for their answers.
+fn ask_peers(node: &Arc<NodeInner>, transport: &Arc<dyn Transport>) {
+    let voters = node.groups.iter().flat_map(|group| group.members().voters);
+    let peers: BTreeSet<NodeId> = voters.filter(|voter| *voter != node.node).collect();
+    for peer in peers {
+        // The task must not hold the node, which may be dropped in the meantime.
+        let (space, transport) = (Arc::clone(&node.space), Arc::clone(transport));
+        tokio::spawn(async move {
+            if let Some(level) = ask_space(transport.as_ref(), peer, ASK_TIMEOUT).await {
+                space.heard(peer, level, Instant::now());
+            }
+        });
+    }
+}
+
+/// Transfers leadership to voters with ample space.
+async fn hand_over(node: &NodeInner) {
+    let (now, mut handed) = (Instant::now(), 0);
+    for group in node.groups.iter().filter(|group| group.is_leader()) {
+        if handed == TRANSFERS_PER_ROUND {
+            return;
+        }
+        let voters = group.members().target;
+        let successor = voters.into_iter().find(|voter| {
+            node.space.is_ample(*voter, now) && maintenance::is_up_to_date(group, *voter)
+        });
+        if let Some(successor) = successor {
+            group.transfer_leader(successor).await;
+            handed += 1;
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! The rows of one group in the state store, with the write buffer on top.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use crate::storage::kv::{DB, ReadOptions, SnapshotWithThreadMode};
+use eggs_machine::{Fault, Over, Scan, ScanDirection, StoreRead, Table, Visit};
+use eggs_proto::GroupId;
+
+use super::StateDb;
+use super::db::INSTALLING;
+use super::group_cache::GroupCache;
+use super::write_buffer::WriteBuffer;
+
+/// A view of one group's tables: a snapshot, or the newest rows.
+pub(crate) struct GroupView<'a> {
+    state: &'a StateDb,
+    group: GroupId,
+    when: ViewTime<'a>,
+}
+
+/// Whether a view is a snapshot.
+enum ViewTime<'a> {
+    Newest(Arc<WriteBuffer>),
+    Snapshot(StoreSnapshot<'a>),
+}
+
+/// A snapshot of the store and of the write buffer. The fields are dropped in order: the options
+/// refer to the snapshot.
+struct StoreSnapshot<'a> {
+    options: ReadOptions,
+    snapshot: SnapshotWithThreadMode<'a, DB>,
+    pending: Arc<WriteBuffer>,
+}
+
+impl<'a> StoreSnapshot<'a> {
+    /// Takes a snapshot. The caller holds the group's lock, so no rows move from the buffer to the
+    /// store in between.
+    fn now(state: &'a StateDb, recent: &GroupCache) -> Self {
+        let snapshot = state.db.snapshot();
+        let mut options = ReadOptions::default();
+        options.set_snapshot(&snapshot);
+        Self {
+            options,
+            snapshot,
+            pending: Arc::clone(&recent.pending),
+        }
+    }
+}
+
+impl<'a> GroupView<'a> {
+    /// The newest rows. Only for the task that changes the group, which drops the view before its
+    /// next write.
+    pub(crate) fn newest(state: &'a StateDb, group: GroupId) -> Self {
+        let pending = Arc::clone(&state.slot(group).lock().pending);
+        Self {
+            state,
+            group,
+            when: ViewTime::Newest(pending),
+        }
+    }
+
+    /// A snapshot of the current state.
+    pub(crate) fn moment(state: &'a StateDb, group: GroupId) -> Self {
+        Self::at(state, group, &state.slot(group).lock())
+    }
+
+    /// A snapshot of the current state, taken under the group's lock.
+    pub(super) fn at(state: &'a StateDb, group: GroupId, recent: &GroupCache) -> Self {
+        Self {
+            state,
+            group,
+            when: ViewTime::Snapshot(StoreSnapshot::now(state, recent)),
+        }
+    }
+
+    pub(super) const fn state(&self) -> &'a StateDb {
+        self.state
+    }
+
+    /// Options for single keys.
+    fn options(&self) -> &ReadOptions {
+        match &self.when {
+            ViewTime::Newest(_) => &self.state.newest,
+            ViewTime::Snapshot(snapshot) => &snapshot.options,
+        }
+    }
+
+    fn pending(&self) -> &WriteBuffer {
+        match &self.when {
+            ViewTime::Newest(pending) => pending,
+            ViewTime::Snapshot(snapshot) => &snapshot.pending,
+        }
+    }
+
+    /// Options for a scan; the caller sets the bounds.
+    fn scan_options(&self) -> ReadOptions {
+        let mut options = ReadOptions::default();
+        if let ViewTime::Snapshot(snapshot) = &self.when {
+            options.set_snapshot(&snapshot.snapshot);
+        }
+        options
+    }
+}
+
+/// The key of a row, with the group's prefix.
+pub(crate) fn group_key(group: GroupId, key: &[u8]) -> Vec<u8> {
+    let mut full = Vec::with_capacity(2 + key.len());
+    full.extend_from_slice(&group.0.to_be_bytes());
+    full.extend_from_slice(key);
+    full
+}
+
+/// The first key after all keys of a group.
+pub(crate) fn group_end(group: GroupId) -> Result<[u8; 2], Fault> {
+    let next = group.0.checked_add(1).map(u16::to_be_bytes);
+    next.ok_or_else(|| Fault::Store("the last group number is reserved".into()))
+}
+
+/// The rows in the store, without the write buffer.
+struct StoredRows<'v, 'a>(&'v GroupView<'a>);
+
+impl StoreRead for StoredRows<'_, '_> {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        let view = self.0;
+        let key = group_key(view.group, key);
+        view.state
+            .db
+            .get_cf_opt(view.state.family(table)?, key, view.options())
+            .map_err(store_fault)
+    }
+
+    fn get_many(&self, table: Table, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
+        let view = self.0;
+        let keys: Vec<_> = keys.iter().map(|key| group_key(view.group, key)).collect();
+        let sorted = keys.is_sorted();
+        let family = view.state.family(table)?;
+        let found = view
+            .state
+            .db
+            .batched_multi_get_cf_opt(family, &keys, sorted, view.options());
+        let owned = |value: Option<_>| value.map(|value| AsRef::<[u8]>::as_ref(&value).to_vec());
+        let found = found.into_iter().map(|value| value.map(owned));
+        found.collect::<Result<_, _>>().map_err(store_fault)
+    }
+
+    fn scan(&self, scan: Scan<'_>, visit: &mut Visit<'_>) -> Result<(), Fault> {
+        if scan.until.is_some_and(|until| until <= scan.from) {
+            return Ok(());
+        }
+        let view = self.0;
+        let mut options = view.scan_options();
+        options.set_iterate_lower_bound(group_key(view.group, scan.from));
+        let upper = match scan.until {
+            Some(until) => group_key(view.group, until),
+            None => group_end(view.group)?.to_vec(),
+        };
+        options.set_iterate_upper_bound(upper);
+        let family = view.state.family(scan.table)?;
+        let mut iterator = view.state.db.raw_iterator_cf_opt(family, options);
+        match scan.direction {
+            ScanDirection::Forward => iterator.seek_to_first(),
+            ScanDirection::Backward => iterator.seek_to_last(),
+        }
+        while let Some((key, value)) = iterator.item() {
+            let key = key
+                .get(2..)
+                .ok_or_else(|| Fault::Damaged("a key without a group".into()))?;
+            if visit(key, value).is_break() {
+                return Ok(());
+            }
+            match scan.direction {
+                ScanDirection::Forward => iterator.next(),
+                ScanDirection::Backward => iterator.prev(),
+            }
+        }
+        iterator.status().map_err(store_fault)
+    }
+}
+
+impl StoreRead for GroupView<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
+        Over::new(&StoredRows(self), &self.pending().changes).get(table, key)
+    }
+
+    fn get_many(&self, table: Table, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
+        Over::new(&StoredRows(self), &self.pending().changes).get_many(table, keys)
+    }
+
+    fn scan(&self, scan: Scan<'_>, visit: &mut Visit<'_>) -> Result<(), Fault> {
+        Over::new(&StoredRows(self), &self.pending().changes).scan(scan, visit)
+    }
+}
+
+pub(crate) fn store_fault(cause: crate::storage::kv::Error) -> Fault {
+    Fault::Store(cause.into_string())
+}
+
+impl GroupView<'_> {
+    /// Passes all rows of a table to `visit` until it returns false.
+    pub(crate) fn each(
+        &self,
+        table: Table,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), Fault> {
+        let scan = Scan {
+            table,
+            from: &[],
+            until: None,
+            direction: ScanDirection::Forward,
+        };
+        self.scan(scan, &mut |key, value| {
+            if visit(key, value) {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })
+    }
+
+    /// The last applied entry and membership. `None` if the rows were deleted, or are being
+    /// replaced by a checkpoint.
+    pub(crate) fn applied_if_complete(&self) -> Result<Option<super::db::AppliedState>, Fault> {
+        let note = group_key(self.group, INSTALLING);
+        let being_replaced = self
+            .state
+            .db
+            .get_cf_opt(self.state.raft()?, note, self.options());
+        match being_replaced.map_err(store_fault)? {
+            Some(_) => Ok(None),
+            None => Ok(Some(self.applied()?).filter(|applied| !applied.reclaimed)),
+        }
+    }
+
+    /// The last applied entry and membership.
+    pub(crate) fn applied(&self) -> Result<super::db::AppliedState, Fault> {
+        let mut applied = self.state.applied_in(self.group, self.options())?;
+        applied.last = self.pending().applied.or(applied.last);
+        Ok(applied)
+    }
+}
