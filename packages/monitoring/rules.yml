@@ -63,7 +63,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The garbage collector has finished no pass for an hour.
-          cause: A shard or many disks do not answer it.
+          cause: A shard does not answer it, or collection is paused.
           effect: Deleted files keep their space.
           command: journalctl -u 'eggsgc@*' -n 50
           advice: Its warnings name what does not answer.
@@ -77,7 +77,7 @@ groups:
           cause: The scrub is slower than the disks are large.
           effect: Damage on disks is found later, perhaps after a second failure.
           command: systemctl status 'eggsgc@*'
-          advice: Raise `--scrub-mb-per-s` in `/etc/eggsfs/eggsgc.conf`, then restart the collector.
+          advice: Raise `scrub-mb-per-s` in `/etc/eggsfs/eggsgc.toml`, then restart the collector.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsscruboverdue
 
   - name: eggsfs-metadata
@@ -127,7 +127,8 @@ groups:
           advice: Type it on the host that `eggscli status` names. Delete other files, or add a metadata server.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsmetadatadiskfull
       - alert: EggsfsRegistryWithoutLeader
-        expr: max by (cluster) (eggs_registry_is_leader) == 0 or max by (cluster) (eggs_registry_finding_severity{code="REGISTRY_WITHOUT_LEADER"}) > 0 unless max by (cluster) (eggs_registry_is_leader) == 1
+        # A leader without a majority still reports that it leads, but its state stands still.
+        expr: group by (cluster) (eggs_registry_is_leader) unless on (cluster) (eggs_registry_is_leader == 1 unless eggs_registry_state_age_seconds > 30)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -138,7 +139,8 @@ groups:
           advice: Type it on each registry host.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsregistrywithoutleader
       - alert: EggsfsRegistryOutOfTouch
-        expr: max by (cluster, node) (eggs_registry_finding_severity{code="REGISTRY_OUT_OF_TOUCH"}) > 0
+        # A process that starts while it is cut off knows no leader.
+        expr: max by (cluster, node) (eggs_registry_finding_severity{code=~"REGISTRY_OUT_OF_TOUCH|REGISTRY_WITHOUT_LEADER"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -100,12 +100,30 @@ tests:
   - name: EggsfsRegistryWithoutLeader
     interval: 1m
     input_series:
+      - {series: 'eggs_registry_is_leader{cluster="a", node="shuckle0"}', values: '1x24'}
+      - {series: 'eggs_registry_state_age_seconds{cluster="a", node="shuckle0"}', values: '0x4 60+60x9 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsRegistryWithoutLeader"}', value: 9}]
+  - name: EggsfsRegistryWithoutLeader
+    interval: 1m
+    input_series:
       - {series: 'eggs_registry_is_leader{cluster="a", node="shuckle0"}', values: '1x4 0x19'}
       - {series: 'eggs_registry_is_leader{cluster="a", node="shuckle1"}', values: '0x14 1x9'}
     promql_expr_test:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
         exp_samples: [{labels: '{alertname="EggsfsRegistryWithoutLeader"}', value: 9}]
+  - name: EggsfsRegistryOutOfTouch
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="REGISTRY_WITHOUT_LEADER"}', values: '0x4 2x19 0x9'}
+      - {series: 'eggs_registry_is_leader{cluster="a", node="shuckle1"}', values: '1x39'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsRegistryOutOfTouch"}', value: 10}]
   - name: EggsfsRegistryOutOfTouch
     interval: 1m
     input_series:
