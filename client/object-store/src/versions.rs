@@ -59,13 +59,18 @@ impl ObjectTree {
         Ok(ObjectHistory { deleted, versions })
     }
 
-    /// Gives an old version its key again. Fails with `Exists` if the key is taken.
+    /// Undoes the deletion of a version. Fails with `NotFound` if a later version was deleted since,
+    /// and with `Exists` if the key is taken.
     pub async fn restore(
         &self,
         key: &ObjectKey,
         version: ObjectVersion,
     ) -> Result<(), ObjectError> {
-        let (dir, old) = self.old_version(key, version).await?;
+        let (dir, mut all) = self.old_versions(key).await?;
+        let old = all
+            .pop()
+            .filter(|old| old.inode == version.inode)
+            .ok_or_else(|| missing(key))?;
         match self
             .client
             .undelete(dir, &old, key.name(), Replace::Never)

@@ -203,6 +203,10 @@ def versions():
     assert body("old", "dir/gone") == b"4"
     page = s3.list_object_versions(Bucket="old", Prefix="dir/")
     assert len(page["Versions"]) == 2 and "DeleteMarkers" not in page, page
+    s3.put_object(Bucket="old", Key="dir/gone", Body=b"later")
+    s3.delete_object(Bucket="old", Key="dir/gone")
+    s3.delete_object(Bucket="old", Key=marker["Key"], VersionId=marker["VersionId"])  # outdated
+    refused("NoSuchKey", s3.get_object, Bucket="old", Key="dir/gone")
 
 
 def two_servers():
