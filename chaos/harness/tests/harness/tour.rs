@@ -381,6 +381,13 @@ fn trees(cluster: &TestCluster) -> Result<()> {
             &format!("diff -r --no-dereference {} {synced}", paths.1),
         )?
         .ok()?;
+    cluster
+        .shell("sh", &format!("cd {}; chmod go= one one/7", paths.0))?
+        .ok()?;
+    cluster.cli(&["sync", &paths.0, "eggsfs:/synced"])?.ok()?;
+    cluster.cli(&["sync", "eggsfs:/synced", &synced])?.ok()?;
+    let modes = cluster.shell("sh", &format!("cd {synced}; stat -c %a one one/7"))?;
+    assert_eq!(modes.ok()?, "700\n600\n");
     cluster.cli(&["cp", "-r", "/copied", "/again"])?.ok()?;
     let line = format!("diff -r {} again", paths.0);
     assert_eq!(cluster.shell("bash", &line)?.ok()?, "");

@@ -64,7 +64,7 @@ pub(crate) async fn run(
     }
 }
 
-/// Makes a missing directory with the same permissions. Its owner can always use it.
+/// Makes or updates a directory with the same permissions. Its owner can always use it.
 async fn directory(
     context: &VerbContext,
     copy: &TreeCopy,
@@ -72,12 +72,18 @@ async fn directory(
     target: &Path,
 ) -> Result<(), VerbFailure> {
     let failed = |error| VerbFailure::local("make", target.display(), &error);
+    let found = context.client.stat(entry.dentry.inode).await;
+    let found = found.map_err(|error| {
+        let shown = show(OsStr::from_bytes(path));
+        VerbFailure::remote("read", shown, &error)
+    })?;
+    let mode = found.mode & 0o777 | 0o700;
     match fs::symlink_metadata(target) {
         Ok(there) if there.is_dir() => {
             if copy.removes_extra() {
                 remove_extra(context, copy, entry.dentry.inode, target).await?;
             }
-            return Ok(());
+            return update_mode(target, mode).map(drop);
         }
         Ok(_) if copy.removes_extra() => {
             copy.count_removed(fs::remove_file(target).map_err(failed))?;
@@ -85,14 +91,8 @@ async fn directory(
         Ok(_) => return Err(failed(io::ErrorKind::NotADirectory.into())),
         Err(_) => {}
     }
-    let found = context.client.stat(entry.dentry.inode).await;
-    let found = found.map_err(|error| {
-        let shown = show(OsStr::from_bytes(path));
-        VerbFailure::remote("read", shown, &error)
-    })?;
     let made = DirBuilder::new().mode(0o700).create(target);
-    let mode = Permissions::from_mode(found.mode & 0o777 | 0o700);
-    made.and_then(|()| fs::set_permissions(target, mode))
+    made.and_then(|()| fs::set_permissions(target, Permissions::from_mode(mode)))
         .map_err(failed)?;
     copy.made_directory();
     Ok(())
@@ -162,12 +162,25 @@ async fn file(
         copy.count_removed(removed)?;
     }
     if is_same(&target, &attributes) {
-        return Ok(CopyResult::Unchanged);
+        return update_mode(&target, attributes.mode);
     }
     let reader = context.client.open(inode).await.map_err(failed)?;
     let add = |bytes| copy.add(bytes);
     let local = LocalCopy::replacing(&target)?;
     get::copy_file(&reader, &shown, (local, &attributes), add).await?;
+    Ok(CopyResult::Yes)
+}
+
+/// Takes away the permissions that the cluster does not give: what has become private must not stay
+/// readable. Adds none, because the local user may have removed them.
+fn update_mode(target: &Path, mode: u32) -> Result<CopyResult, VerbFailure> {
+    let failed = |error| VerbFailure::local("change", target.display(), &error);
+    let local = fs::symlink_metadata(target).map_err(failed)?.mode();
+    let extra = local & !mode & 0o777;
+    if extra == 0 {
+        return Ok(CopyResult::Unchanged);
+    }
+    fs::set_permissions(target, Permissions::from_mode(local ^ extra)).map_err(failed)?;
     Ok(CopyResult::Yes)
 }
 

@@ -11,6 +11,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use eggs_client::ClientError;
 use eggs_proto::shard::Dentry;
 use eggs_proto::{AttributeChange, InodeId, InodeKind, LIST_ENTRIES_MAX, Name, NewAttributes};
 
@@ -103,7 +104,9 @@ async fn directory(
             continue;
         }
         let remote = match known {
-            Some(dentry) if dentry.inode.is_directory() => Ok(dentry.inode),
+            Some(dentry) if dentry.inode.is_directory() => copy_mode(context, &metadata, dentry)
+                .await
+                .map(|_| dentry.inode),
             Some(_) => Err(eggs_proto::Refusal::NotDirectory.into()),
             None => {
                 let made = context
@@ -129,6 +132,24 @@ async fn directory(
         }
     }
     Ok(below)
+}
+
+/// Gives an entry the local permissions: what has become private must not stay readable.
+async fn copy_mode(
+    context: &VerbContext,
+    local: &Metadata,
+    there: Dentry,
+) -> Result<CopyResult, ClientError> {
+    let mode = Some(local.mode() & 0o7777);
+    if there.attributes.map(|there| there.mode & 0o7777) == mode {
+        return Ok(CopyResult::Unchanged);
+    }
+    let change = AttributeChange {
+        mode,
+        ..AttributeChange::default()
+    };
+    context.client.set_attributes(there.inode, change).await?;
+    Ok(CopyResult::Yes)
 }
 
 async fn remove(
@@ -188,19 +209,9 @@ async fn file(
             && there.size == metadata.len()
             && there.mtime.0 == time
     });
-    if let Some(there) = same {
-        let mode = metadata.mode() & 0o7777;
-        if there.mode & 0o7777 == mode {
-            return Ok(CopyResult::Unchanged);
-        }
-        // A private local file must not become readable.
-        let change = AttributeChange {
-            mode: Some(mode),
-            ..AttributeChange::default()
-        };
-        let changed = context.client.set_attributes(there.inode, change).await;
-        changed.map_err(|error| VerbFailure::remote("change", &shown, &error))?;
-        return Ok(CopyResult::Yes);
+    if let Some(there) = same.and(known) {
+        let copied = copy_mode(context, &metadata, there).await;
+        return copied.map_err(|error| VerbFailure::remote("change", &shown, &error));
     }
     let source = CopySource::open(&local).await?;
     let target = CopyTarget {
