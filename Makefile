@@ -4,7 +4,7 @@
 
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/eggsfs/target
 BIN := $(CARGO_TARGET_DIR)/release
-# Programs that were compiled with a profile; MEASURED=build measures the quick ones instead.
+# Programs that were compiled with a profile; MEASURED=tools measures the quick ones instead.
 DIST := $(CARGO_TARGET_DIR)/dist/bin
 MEASURED ?= dist
 BENCH := $(if $(filter dist,$(MEASURED)),$(DIST),$(BIN))/eggsbench
@@ -14,7 +14,7 @@ ARGS ?=
 CARGO := cargo
 export PATH := $(CURDIR)/scripts/compilers:$(PATH)
 
-.PHONY: help run build dist train install test check unit process-test fuzz sim sim-bugs raft-crash chaos chaos-bugs limits \
+.PHONY: help run build tools dist train install test check unit process-test fuzz sim sim-bugs raft-crash chaos chaos-bugs limits \
 	kmod kmod-codec kmod-test kmod-smp kmod-kernels bench-kmod uml deps-kmod applications bench bench-meta bench-meta-large bench-data bench-mount bench-failover python-wheel python-test deps deps-test clean
 
 help:
@@ -22,7 +22,7 @@ help:
 	@echo 'make test   format, lints, unit and property tests, tests with real processes'
 	@echo 'make fuzz   hostile messages; FUZZ_SECONDS=600 for a longer search'
 	@echo 'make sim    whole clusters in simulation, on all cores; ARGS="--minutes 60" for a longer search'
-	@echo 'make sim-repair  how long repair takes with 100 to 10,000 disks'
+	@echo 'make sim-repair  how long repair takes with 100 to 10,000 disks; make sim-durability compares erasure schemes'
 	@echo 'make raft-crash  Raft over disks that crash everywhere; CRASH_SECONDS=600 for a longer search'
 	@echo 'make chaos  real processes under every nemesis, histories checked; CHAOS_SECONDS=600 for longer runs'
 	@echo 'make upgrade-test  a loaded cluster upgraded and downgraded, server by server; OLD=REVISION for another version'
@@ -41,9 +41,10 @@ help:
 	@echo 'make bench-meta-large  the same before and after FILES=10000000 files were made'
 	@echo 'make bench-data  content in depth: throughput, CPU per GB, with services paused and lost'
 	@echo 'make bench-mount  small files through the mount; BASELINE=/folder/with/other/programs to compare two builds'
+	@echo 'make bench-repair  one of 16 disks rebuilt by 1, 2 and 4 collectors'
 	@echo 'make bench-tenants  the latency of one identity while another floods the cluster, with and without limits'
 	@echo 'make bench-failover  figures: time without a leader after kill -9, planned hand-over, idle load, restart'
-	@echo 'make build  programs only, in $(BIN)'
+	@echo 'make build  programs only, in $(BIN); make tools adds eggstests and eggsbench'
 	@echo 'make dist   programs compiled with a profile of a cluster at work: a tenth less CPU for changes, a quarter of an hour more to build'
 	@echo 'make deb    Debian packages of the programs in BIN=$(BIN); make deb-test deploys them on three hosts in namespaces'
 	@echo 'make alerts-test  breaks a cluster and looks for the alerts in Prometheus'
@@ -53,7 +54,12 @@ run: build
 	@echo "programs are in $(BIN): export PATH=\"$(BIN):\$$PATH\""
 	@$(BIN)/eggsrun --dir $(DIR) $(ARGS)
 
+PROGRAMS := eggsshard eggscdc eggsblocks eggsshuckle eggsgc eggscli eggsfuse eggss3 eggsrun
 build: deps
+	$(CARGO) build --release --locked --workspace $(addprefix --bin ,$(PROGRAMS))
+
+# Also eggstests, eggsbench and the simulator.
+tools: deps
 	$(CARGO) build --release --locked --workspace --bins
 
 # Programs as they are installed (ADR 38). The profile is kept; `make train` takes a new one.
@@ -64,7 +70,6 @@ train: build limits
 	@scripts/dist.sh --train
 
 PREFIX ?= /usr/local
-PROGRAMS := eggsshard eggscdc eggsblocks eggsshuckle eggsgc eggscli eggsfuse eggss3 eggsrun
 install: dist
 	install -d $(DESTDIR)$(PREFIX)/bin
 	install -m 755 $(addprefix $(DIST)/,$(PROGRAMS)) $(DESTDIR)$(PREFIX)/bin
@@ -74,7 +79,7 @@ DEB ?= $(CARGO_TARGET_DIR)/deb
 .PHONY: deb deb-lint deb-test image
 deb:
 	@scripts/deps.sh deb
-	$(CARGO) build --release --locked -p eggs-manual
+	$(CARGO) build --release --locked --workspace --bin eggsmanual
 	packages/build.sh $(BIN) $(CARGO_TARGET_DIR)/release/eggsmanual $(DEB)
 
 deb-lint: deb
@@ -93,7 +98,7 @@ deb-test: deb
 # Breaks a cluster on this machine in the way that each alert is about, and sees Prometheus raise the alert and clear it.
 .PHONY: alerts-test
 alerts-test: deps-test build
-	python3 packages/test/alerts.py $(BIN)
+	python3 packages/test/alerts.py $(BIN) $(ARGS)
 
 # What a build needs, and what the tests need on top. Installs only what is missing.
 deps:
@@ -137,11 +142,11 @@ fuzz: deps-test
 sim:
 	$(CARGO) run --release --locked -p eggs-sim -- $(ARGS)
 
-# How long repair takes in large clusters: the table of docs/benchmarks/repair.md.
-.PHONY: sim-repair
-sim-repair:
-	$(CARGO) build --release --locked --workspace --example repair
-	$(BIN)/examples/repair
+# How long repair takes in large clusters, and how durable schemes are: the tables of docs/benchmarks/repair.md.
+.PHONY: sim-repair sim-durability bench-repair
+sim-repair sim-durability: sim-%:
+	$(CARGO) build --release --locked --workspace --example $*
+	$(BIN)/examples/$*
 
 # Plants deliberate bugs, each of which the simulation must see. A build of its own: no other has them.
 sim-bugs: deps-test
@@ -200,10 +205,11 @@ CHAOS := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,cli
 # Namespaces need root.
 CHAOS_ROOT := $(if $(filter 0,$(shell id -u)),packets)
 CHAOS_FILES := none,kill,rot,still,domains,filled
-chaos: build
+chaos: tools
 	$(BIN)/eggstests run --workload all --nemesis $(CHAOS) --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
 	$(if $(CHAOS_ROOT),$(BIN)/eggstests run --workload all --nemesis $(CHAOS_ROOT) --time $(CHAOS_SECONDS) --out chaos-results $(ARGS))
 	$(BIN)/eggstests run --workload files --nemesis $(CHAOS_FILES) --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
+	$(BIN)/eggstests run --workload versions --nemesis drain --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
 
 # Replaces the servers of a loaded cluster one by one, and back: by servers that support one feature level more, or with
 # OLD=REVISION between that revision and this one. The programs stay in $(CARGO_TARGET_DIR)/upgrade.
@@ -213,7 +219,7 @@ upgrade-test: build
 	@scripts/upgrade.sh $(ROUNDS) $(OLD)
 
 # Deliberate bugs in real processes, each of which must be seen. A build of its own: no other program has them.
-chaos-bugs: build
+chaos-bugs: tools
 	$(CARGO) run --release --locked -p eggs-harness --features bugs --bin eggsbugs -- $(ARGS)
 
 # The Python package: client/python/README.md.
@@ -233,7 +239,7 @@ python-install:
 	@client/python/make.sh install
 
 # The same files through library, mount, object_store, Python and S3, while processes die.
-doors-test: build python-install
+doors-test: tools python-install
 	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload doors --nemesis none,kill,hunt --time $(CHAOS_SECONDS) $(ARGS)
 
 # These need root.
@@ -291,6 +297,9 @@ bench-data: $(MEASURED)
 BASELINE ?=
 bench-mount: $(MEASURED)
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) $(ARGS) mount $(MOUNT)
+
+bench-repair: $(MEASURED)
+	$(BENCH) $(ARGS) repair
 
 # One identity beside another that floods the cluster.
 bench-tenants: $(MEASURED)

@@ -1,45 +1,41 @@
 //! Random numbers of the simulation: SplitMix64 (Steele, Lea and Flood, OOPSLA 2014). Seeds in
 //! tests depend on this algorithm.
 
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
+
 /// A stream of pseudo-random numbers.
 #[derive(Clone, Debug)]
-pub struct Random(u64);
+pub struct Random(SplitMix64);
 
 impl Random {
     /// Starts a stream.
-    pub const fn new(seed: u64) -> Self {
-        Self(seed)
+    pub fn new(seed: u64) -> Self {
+        Self(SplitMix64::seed_from_u64(seed))
     }
 
     /// 64 bits.
-    pub const fn word(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.0;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+    pub fn word(&mut self) -> u64 {
+        self.0.next_u64()
     }
 
     /// An independent stream.
-    pub const fn fork(&mut self) -> Self {
-        Self(self.word())
+    pub fn fork(&mut self) -> Self {
+        Self::new(self.word())
     }
 
     /// A number below `end`; 0 if `end` is 0.
-    pub const fn below(&mut self, end: u64) -> u64 {
-        match self.word().checked_rem(end) {
-            Some(number) => number,
-            None => 0,
-        }
+    pub fn below(&mut self, end: u64) -> u64 {
+        self.word().checked_rem(end).unwrap_or(0)
     }
 
     /// A number from `low` up to, not including, `high`.
-    pub const fn between(&mut self, low: u64, high: u64) -> u64 {
+    pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low))
     }
 
     /// True with this probability, per thousand.
-    pub const fn permille(&mut self, chance: u64) -> bool {
+    pub fn permille(&mut self, chance: u64) -> bool {
         self.below(1000) < chance
     }
 

@@ -5,6 +5,8 @@ use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use eggs_proto::TraceId;
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
 /// Random per process.
 static SEED: LazyLock<u64> = LazyLock::new(|| RandomState::new().hash_one(0));
@@ -25,10 +27,7 @@ pub fn id_of_file(handle: u64) -> TraceId {
 
 /// [SplitMix64](https://prng.di.unimi.it/splitmix64.c): different numbers stay different.
 fn mixed(number: u64) -> TraceId {
-    let mut mixed = SEED.wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    TraceId(mixed ^ (mixed >> 31))
+    TraceId(SplitMix64::seed_from_u64(SEED.wrapping_add(number)).next_u64())
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use eggs_proto::{
     Refusal, Scheme, StorageClass,
 };
 
-use crate::random::SplitMix64;
+use crate::random::PlacementRandom;
 use share::Shares;
 
 /// The requirements for the block services of an extent.
@@ -51,7 +51,7 @@ pub(crate) fn place_extent(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
     scheme: Scheme,
-    random: &mut SplitMix64,
+    random: &mut PlacementRandom,
 ) -> Result<(StorageClass, Vec<Option<BlockServiceId>>), Refusal> {
     let (wanted, needed) = (scheme.blocks(), scheme.blocks_min());
     if let Some(mut chosen) = sample::sample(map, demand, wanted, random) {
@@ -89,7 +89,7 @@ pub(crate) fn place_some(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
     count: usize,
-    random: &mut SplitMix64,
+    random: &mut PlacementRandom,
 ) -> Vec<Option<BlockServiceId>> {
     let chosen = sample::sample(map, demand, count, random)
         .unwrap_or_else(|| draw(domains(map, demand, demand.class), demand, count, random));
@@ -159,7 +159,7 @@ fn draw(
     mut candidates: Vec<DomainServices<'_>>,
     demand: &PlacementRequest<'_>,
     count: usize,
-    random: &mut SplitMix64,
+    random: &mut PlacementRandom,
 ) -> Vec<BlockServiceId> {
     let mut chosen = Vec::with_capacity(count);
     for sticky in demand.sticky {
@@ -229,8 +229,8 @@ mod tests {
         }
     }
 
-    fn seeded(seed: u8) -> SplitMix64 {
-        SplitMix64::new(&[seed; 32])
+    fn seeded(seed: u8) -> PlacementRandom {
+        PlacementRandom::new(&[seed; 32])
     }
 
     type Placed = Result<(StorageClass, Vec<Option<BlockServiceId>>), Refusal>;

@@ -20,7 +20,7 @@ use eggs_proto::{
 use crate::operation::{check_origin, decide};
 use crate::placement::share::Shares;
 use crate::placement::{PlacementRequest, place_extent};
-use crate::random::SplitMix64;
+use crate::random::PlacementRandom;
 use crate::result::{OpResult, split};
 use crate::state::StateReader;
 use crate::{LeaderDecision, ShardCommand};
@@ -101,7 +101,7 @@ pub(crate) fn choose(
         most_free: context.most_free,
         shares: context.shares,
     };
-    let mut random = SplitMix64::new(&context.entropy);
+    let mut random = PlacementRandom::new(&context.entropy);
     let scheme = extent.layout.scheme;
     Ok(place_extent(context.map, &demand, scheme, &mut random)?)
 }

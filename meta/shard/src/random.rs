@@ -1,37 +1,27 @@
-//! A small deterministic random number generator: SplitMix64, from [Steele, Lea and Flood,
-//! 2014](https://doi.org/10.1145/2660193.2660195).
+//! Random choices of placement.
 //!
 //! The leader's entropy is the seed. The generator spreads load. It is not fit for secrets.
 
-/// The state of the generator.
-pub(crate) struct SplitMix64 {
-    state: u64,
-}
+use rand_xoshiro::SplitMix64;
+use rand_xoshiro::rand_core::{Rng as _, SeedableRng as _};
 
-impl SplitMix64 {
+/// A deterministic source of choices.
+pub(crate) struct PlacementRandom(SplitMix64);
+
+impl PlacementRandom {
     /// Mixes 256 bits of entropy into the 64 bits of state.
     pub(crate) fn new(entropy: &[u8; 32]) -> Self {
-        let mut random = Self { state: 0 };
-        for word in entropy.chunks_exact(8) {
-            let mut bytes = [0u8; 8];
-            bytes.copy_from_slice(word);
-            random.state ^= u64::from_le_bytes(bytes);
-            random.state = random.next(); // otherwise equal words would cancel out
-        }
-        random
-    }
-
-    fn next(&mut self) -> u64 {
-        self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut mixed = self.state;
-        mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        let mix = |seed: u64, word: &[u8; 8]| {
+            SplitMix64::seed_from_u64(seed ^ u64::from_le_bytes(*word)).next_u64()
+        };
+        Self(SplitMix64::seed_from_u64(
+            entropy.as_chunks().0.iter().fold(0, mix),
+        ))
     }
 
     /// Returns a number below `end`, which must not be 0.
     pub(crate) fn below(&mut self, end: u128) -> u128 {
-        let wide = (u128::from(self.next()) << 64) | u128::from(self.next());
+        let wide = (u128::from(self.0.next_u64()) << 64) | u128::from(self.0.next_u64());
         wide % end
     }
 

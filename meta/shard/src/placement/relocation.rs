@@ -6,7 +6,7 @@ use eggs_proto::{BlockServiceId, BlockState, ExtentBlock, FailureDomainId, Stora
 
 use super::{PlacementRequest, place_some};
 use crate::prepare::PrepareContext;
-use crate::random::SplitMix64;
+use crate::random::PlacementRandom;
 
 pub(crate) fn blocks_at<'a>(
     blocks: &'a [ExtentBlock],
@@ -33,7 +33,7 @@ impl BlockRelocation<'_> {
         context: &PrepareContext<'_>,
         sticky: &[BlockServiceId],
     ) -> Vec<Option<BlockServiceId>> {
-        let mut random = SplitMix64::new(&context.entropy);
+        let mut random = PlacementRandom::new(&context.entropy);
         let leaving = (self.indexes, self.indexes.len());
         self.draw(context, sticky, leaving, &[], &mut random)
     }
@@ -45,7 +45,7 @@ impl BlockRelocation<'_> {
         context: &PrepareContext<'_>,
         sticky: &[BlockServiceId],
     ) -> Vec<Option<BlockServiceId>> {
-        let mut random = SplitMix64::new(&context.entropy);
+        let mut random = PlacementRandom::new(&context.entropy);
         let mut chosen: Vec<Option<BlockServiceId>> = Vec::new();
         for index in self.indexes {
             let taken: Vec<BlockServiceId> = chosen.iter().flatten().copied().collect();
@@ -63,7 +63,7 @@ impl BlockRelocation<'_> {
         sticky: &[BlockServiceId],
         (leaving, count): (&[u8], usize),
         taken: &[BlockServiceId],
-        random: &mut SplitMix64,
+        random: &mut PlacementRandom,
     ) -> Vec<Option<BlockServiceId>> {
         let stays = |index: u8, block: &ExtentBlock| {
             block.state != BlockState::Missing && !leaving.contains(&index)

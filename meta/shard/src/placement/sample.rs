@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 use eggs_proto::{BlockServiceId, ClusterMap, FailureDomainId};
 
 use super::PlacementRequest;
-use crate::random::SplitMix64;
+use crate::random::PlacementRandom;
 
 /// Smaller maps are sorted instead. That is cheap, and finds a place even if space is short.
 const SERVICES_MIN: usize = 512;
@@ -29,7 +29,7 @@ pub(super) fn sample(
     map: &ClusterMap,
     demand: &PlacementRequest<'_>,
     count: usize,
-    random: &mut SplitMix64,
+    random: &mut PlacementRandom,
 ) -> Option<Vec<BlockServiceId>> {
     if map.services.len() < SERVICES_MIN {
         return None;
@@ -123,7 +123,7 @@ mod tests {
             }
         }
         let empty = BTreeSet::new();
-        let mut random = SplitMix64::new(&[3; 32]);
+        let mut random = PlacementRandom::new(&[3; 32]);
         let mut counts: BTreeMap<bool, [u32; 2]> = BTreeMap::new();
         for _ in 0..4000 {
             let one = sample(&map, &demand(&map, &empty), 6, &mut random).unwrap();
@@ -166,7 +166,7 @@ mod tests {
             usable: &|service| !service.0.is_multiple_of(7),
             ..demand(&map, &occupied)
         };
-        let mut random = SplitMix64::new(&[4; 32]);
+        let mut random = PlacementRandom::new(&[4; 32]);
         for count in [1, 14, 60] {
             let chosen = sample(&map, &demand, count, &mut random).unwrap();
             assert_eq!(chosen.len(), count);
@@ -184,7 +184,7 @@ mod tests {
     #[test]
     fn where_it_is_hard_everything_is_looked_at() {
         let empty = BTreeSet::new();
-        let mut random = SplitMix64::new(&[5; 32]);
+        let mut random = PlacementRandom::new(&[5; 32]);
         assert_eq!(
             sample(&map_of(16), &demand(&map_of(16), &empty), 6, &mut random),
             None

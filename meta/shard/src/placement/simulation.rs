@@ -56,7 +56,7 @@ fn fleet() -> ClusterMap {
 
 /// Places many extents and updates the free space in the map.
 fn fill(map: &mut ClusterMap, shares: &Shares) -> Vec<Vec<BlockServiceId>> {
-    let mut random = SplitMix64::new(&[7; 32]);
+    let mut random = PlacementRandom::new(&[7; 32]);
     let empty = BTreeSet::new();
     let mut extents = Vec::with_capacity(EXTENTS);
     for _ in 0..EXTENTS {
@@ -170,7 +170,7 @@ fn spread(extents: &[Vec<BlockServiceId>]) {
 fn a_file_stays_on_few_services_and_another_one_goes_elsewhere() {
     let map = fleet();
     let empty = BTreeSet::new();
-    let mut random = SplitMix64::new(&[9; 32]);
+    let mut random = PlacementRandom::new(&[9; 32]);
     let mut file = |extents: usize| {
         let mut used: Vec<BlockServiceId> = Vec::new();
         for _ in 0..extents {
@@ -280,7 +280,7 @@ fn shards_draw_differently() {
     let empty = BTreeSet::new();
     let mut blocks: BTreeMap<BlockServiceId, u32> = BTreeMap::new();
     for shard in 0..=255 {
-        let mut random = SplitMix64::new(&[shard; 32]);
+        let mut random = PlacementRandom::new(&[shard; 32]);
         for _ in 0..20 {
             let demand = PlacementRequest {
                 class: StorageClass::Hdd,
