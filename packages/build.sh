@@ -40,12 +40,12 @@ for unit in "$tree"/server/units/*@.service; do
     program=$(basename "$unit" @.service)
     given=$(grep -o -e '--[a-z-]*' "$unit" | tr '\n' ' ')
     {
-        cat "$tree/server/$program.conf" 2>/dev/null || true
-        echo "# Further options for $program@.service, as in ARGS=\"--log-format json\". These are all, with their defaults:"
-        echo '#'
-        awk -v given=" $given" '/^# --/ { free = !index(given, " " $2 " ") } free' "$tree/manual/options/$program"
-        echo 'ARGS='
-    } >"$tree/server/conf/$program.conf"
+        echo "# Options of $program@.service, with their defaults. After a change: systemctl restart '$program@*'"
+        echo
+        cat "$tree/server/$program.toml" 2>/dev/null || true
+        awk -v given=" $given" -v RS= -v ORS='\n\n' -F '\n' '{ split($NF, word, /[# ]/) } !index(given, " --" word[2] " ")' \
+            "$tree/manual/options/$program"
+    } >"$tree/server/conf/$program.toml"
 done
 
 # One entry, with the date of the last change of the source: the same source makes the same packages.

@@ -2,17 +2,9 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 const _: () = assert!(!eggs_machine::bugs::COMPILED_IN);
 
 fn main() -> ExitCode {
-    let args = eggs_gc::Args::parse();
-    match eggs_gc::main(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("eggsgc: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    let args = eggs_obs::parse_options("eggsgc");
+    eggs_obs::exit_code("eggsgc", eggs_gc::main(args))
 }

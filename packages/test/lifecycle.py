@@ -15,10 +15,19 @@ apt-get install -y ./older/*.deb
 BEGIN = '''
 eggsfs-setup 10.0.0.1
 if eggsfs-setup 10.0.0.1; then exit 1; fi # never over another cluster
+sed -i -E 's/^#([a-z-]+ = [^<]*)$/\\1/' /etc/eggsfs/*.toml # the commented defaults are valid
+grep -q '^heal-after-s = 600$' /etc/eggsfs/eggsgc.toml
+echo 'mistake = 1' >>/etc/eggsfs/eggsgc.toml
+if systemctl start eggsgc@0; then exit 1; fi
+sed -i /^mistake/d /etc/eggsfs/eggsgc.toml
 systemctl enable --now eggs{shuckle,shard,cdc,blocks,gc}@0
 set -a; . /etc/eggsfs/cluster.conf; set +a
 until eggscli policy set / extent 20M=1+0; do sleep 1; done
-echo '# changed' >>/etc/eggsfs/eggsshard.conf
+echo '# changed' >>/etc/eggsfs/eggsshard.toml
+for unit in eggs{shuckle,shard,cdc,blocks,gc}@0; do
+    until [ "$(systemctl show --value -p StatusText $unit)" = serving ]; do sleep 1; done
+    systemd-analyze security --threshold=30 $unit >/dev/null
+done
 mkdir /data
 mount -t eggsfs eggsfs /data
 '''
@@ -36,7 +45,7 @@ def live(hosts):
     said = host.sh('apt-get install -y ./eggsfs-server_*.deb ./eggsfs-client_*.deb 2>&1')
     assert 'servers of version 0.0.1 are still running' in said, said
     assert host.sh('pgrep eggsshard') == running, 'an upgrade restarts servers by itself'
-    said = host.sh("grep -q '# changed' /etc/eggsfs/eggsshard.conf; eggsfs-restart").split()
+    said = host.sh("grep -q '# changed' /etc/eggsfs/eggsshard.toml; eggsfs-restart").split()
     assert said == [f'eggs{server}@0.service' for server in ('shuckle', 'shard', 'cdc', 'blocks', 'gc')], said
     assert host.sh('pgrep eggsshard') != running, 'eggsfs-restart leaves the old program'
     assert host.sh('sha256sum </data/file') == content, 'after an upgrade, something else is read'
@@ -46,7 +55,7 @@ def live(hosts):
     wait_for('the end of eggsfuse', lambda: 'eggsfuse' not in host.sh('ps -eo comm'))
     host.sh('apt-get remove -y eggsfs-server eggsfs-client')
     assert not host.sh(SERVERS), 'servers run without their package'
-    host.sh("grep -q '# changed' /etc/eggsfs/eggsshard.conf")
+    host.sh("grep -q '# changed' /etc/eggsfs/eggsshard.toml")
     told('removed')
 
     said = host.sh('dpkg --purge eggsfs-server eggsfs-client')

@@ -2,15 +2,7 @@
 
 use std::process::ExitCode;
 
-use clap::Parser;
-
 fn main() -> ExitCode {
-    let args = eggs_blob_server::Args::parse();
-    match eggs_blob_server::main(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("eggsblocks: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    let args = eggs_obs::parse_options("eggsblocks");
+    eggs_obs::exit_code("eggsblocks", eggs_blob_server::main(args))
 }

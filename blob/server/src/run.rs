@@ -82,6 +82,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     };
     let announcing = tokio::spawn(announce(registry, member, condition, stop.clone()));
     tokio::spawn(upkeep(disks, table, stop.clone()));
+    eggs_obs::notify_started();
     health.set_ready();
     tracing::info!(%address, "serving");
     let ended = end_if_refused(announcing, stop.clone());

@@ -3,6 +3,21 @@
 use std::sync::Arc;
 
 use parking_lot::{Mutex, MutexGuard};
+use sd_notify::NotifyState;
+
+/// Tells systemd that the process has accepted its options and listens. Does nothing elsewhere.
+///
+/// This does not wait for peers, because operators start one host after the other. The status line
+/// of the unit follows [`Health`].
+pub fn notify_started() {
+    notify(NotifyState::Ready);
+}
+
+fn notify(state: NotifyState<'_>) {
+    if let Err(error) = sd_notify::notify(&[state]) {
+        tracing::warn!(%error, "cannot notify systemd");
+    }
+}
 
 /// Health of a process. Clones share one state. A new process is live, but not ready.
 #[derive(Clone, Debug)]
@@ -26,12 +41,21 @@ impl Default for Health {
 impl Health {
     /// Marks the process as ready for requests.
     pub fn set_ready(&self) {
-        self.lock().not_ready = None;
+        self.set_readiness(None);
     }
 
     /// Marks the process as not ready. `reason` is a phrase for the operator.
     pub fn set_not_ready(&self, reason: impl Into<String>) {
-        self.lock().not_ready = Some(reason.into());
+        self.set_readiness(Some(reason.into()));
+    }
+
+    fn set_readiness(&self, not_ready: Option<String>) {
+        let before = std::mem::replace(&mut self.lock().not_ready, not_ready.clone());
+        if before != not_ready {
+            notify(NotifyState::Status(
+                not_ready.as_deref().unwrap_or("serving"),
+            ));
+        }
     }
 
     /// Marks the process as dead: only a restart helps.

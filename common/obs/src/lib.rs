@@ -1,10 +1,11 @@
-//! Observability of a process: log, metrics, health, and orderly shutdown.
+//! What operators see of a process: options, log, metrics, health, and orderly shutdown.
 //!
 //! **Invariant:** every metric is declared in a [`metric_table!`]. A malformed name fails the first
 //! test that registers its table.
 //!
 //! **Invariant:** no label is a path, an inode or a client.
 
+mod command_line;
 mod health;
 pub mod http;
 mod log;
@@ -15,7 +16,8 @@ mod resources;
 mod shutdown;
 mod traced_format;
 
-pub use health::Health;
+pub use command_line::{exit_code, parse_options};
+pub use health::{Health, notify_started};
 pub use log::{BadLogFormat, LogFormat, init};
 pub use memory::keep_freed_memory;
 pub use metrics::{

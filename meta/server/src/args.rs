@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use clap::{CommandFactory as _, FromArgMatches as _, Parser};
+use clap::Parser;
 use eggs_proto::PLACES;
 use eggs_raft::{Limits, Timing};
 use eggs_rpc::{Credentials, Encryption, PeerRole};
@@ -70,7 +70,7 @@ pub struct ServerArgs {
     /// this often
     #[arg(long, env = "EGGS_CHECK_SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub check_seconds: u64,
-    /// Size of the RocksDB block cache in megabytes, allocated as needed. The default is 1/96 of
+    /// Size of the RocksDB block cache in megabytes, allocated as needed; by default 1/96 of
     /// the machine's memory, at least 64
     #[arg(long, default_value_t = default_cache_mb(), value_parser = cache_mb)]
     pub cache_mb: usize,
@@ -184,31 +184,10 @@ fn main<F>(program: &'static str, start: impl FnOnce(ServerConfig) -> F) -> Exit
 where
     F: Future<Output = anyhow::Result<RunningServer>>,
 {
-    let matches = ServerArgs::command().name(program).get_matches();
-    let args = ServerArgs::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let args: ServerArgs = eggs_obs::parse_options(program);
     eggs_obs::init(program, args.log_format);
     eggs_trace::set_slow_threshold(Duration::from_millis(args.slow_ms));
-    match run(args, start) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("{program}: {}", sentence(&error));
-            ExitCode::FAILURE
-        }
-    }
-}
-
-/// Joins an error with its causes. Leaves out a cause that the text already contains.
-fn sentence(error: &anyhow::Error) -> String {
-    error.chain().fold(String::new(), |told, cause| {
-        let cause = cause.to_string();
-        if told.is_empty() {
-            cause
-        } else if told.contains(&cause) {
-            told
-        } else {
-            format!("{told}: {cause}")
-        }
-    })
+    eggs_obs::exit_code(program, run(args, start))
 }
 
 fn run<F>(args: ServerArgs, start: impl FnOnce(ServerConfig) -> F) -> anyhow::Result<()>
@@ -311,12 +290,5 @@ mod tests {
             let error = parse(&[peers]).unwrap().into_config().unwrap_err();
             assert!(error.to_string().contains(sentence), "{error}");
         }
-    }
-
-    #[test]
-    fn no_cause_is_told_twice() {
-        let cause = anyhow::anyhow!("no such file");
-        let error = cause.context("read secret: no such file").context("start");
-        assert_eq!(super::sentence(&error), "start: read secret: no such file");
     }
 }

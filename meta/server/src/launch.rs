@@ -146,6 +146,7 @@ impl ProcessParts {
             ),
             None => None,
         };
+        eggs_obs::notify_started();
         // The future has a deeply nested type. Without boxing, a program that starts several
         // servers exceeds the compiler's recursion limit.
         let node = self.start(&program).boxed_local().await?;

@@ -2,31 +2,41 @@
 
 use std::fmt::Write as _;
 
-use clap::Command;
+use clap::{Arg, Command};
 
 /// Columns that the text of a comment may take.
 const WIDTH_MAX: usize = 96;
 
-/// Each option that may be left out, with its default, and what it is for.
+/// A paragraph for each option that may be left out: what it is for, and its default as TOML.
 pub fn list(command: &Command) -> String {
     let mut list = String::new();
     for arg in command.get_arguments().filter(|arg| !arg.is_required_set()) {
         let Some(long) = arg.get_long() else { continue };
-        let shown = !arg.is_hide_default_value_set();
-        let default = arg.get_default_values().first().filter(|_| shown);
-        let value = match (default, arg.get_value_names()) {
-            (Some(default), _) if arg.get_action().takes_values() => {
-                format!(" {}", default.to_string_lossy())
-            }
-            (_, Some([name, ..])) if arg.get_action().takes_values() => format!(" {name}"),
-            _ => String::new(),
-        };
-        let _ = writeln!(list, "# --{long}{value}"); // a String takes everything
         for line in wrap(&arg.get_help().map(ToString::to_string).unwrap_or_default()) {
-            let _ = writeln!(list, "#       {line}");
+            let _ = writeln!(list, "# {line}"); // a String takes everything
         }
+        let _ = writeln!(list, "#{long} = {}\n", value(arg));
     }
     list
+}
+
+/// The default, or a placeholder in angle brackets.
+fn value(arg: &Arg) -> String {
+    if !arg.get_action().takes_values() {
+        return "false".to_owned();
+    }
+    let default = arg
+        .get_default_values()
+        .first()
+        .filter(|_| !arg.is_hide_default_value_set());
+    match default.map(|default| default.to_string_lossy()) {
+        Some(number) if number.parse::<f64>().is_ok() => number.into_owned(),
+        Some(text) => format!("{text:?}"),
+        None => format!(
+            "\"<{}>\"",
+            arg.get_value_names().unwrap_or_default().join(" ")
+        ),
+    }
 }
 
 fn wrap(text: &str) -> Vec<String> {
@@ -50,7 +60,7 @@ fn wrap(text: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use clap::{Arg, ArgAction};
+    use clap::ArgAction;
 
     use super::*;
 
@@ -76,7 +86,8 @@ mod tests {
                     .default_value("1")
                     .help("How many"),
             );
-        let expected = "# --join\n#       Joins\n# --http ADDR\n#       Where\n# --threads 1\n#       How many\n";
+        let expected =
+            "# Joins\n#join = false\n\n# Where\n#http = \"<ADDR>\"\n\n# How many\n#threads = 1\n\n";
         assert_eq!(list(&command), expected);
         assert_eq!(wrap(&"abcd ".repeat(40)).len(), 3);
     }

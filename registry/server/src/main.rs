@@ -6,7 +6,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::Parser;
 
 // A released program contains no deliberate bugs.
 const _: () = assert!(!eggs_raft::BUGS);
@@ -17,16 +16,10 @@ const _: () = assert!(!eggs_raft::BUGS);
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    let args = args::Args::parse();
+    let args: args::Args = eggs_obs::parse_options("eggsshuckle");
     eggs_obs::init("eggsshuckle", args.log_format);
     eggs_trace::set_slow_threshold(Duration::from_millis(args.slow_ms));
-    match serve(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("eggsshuckle: {}", sentence(&error));
-            ExitCode::FAILURE
-        }
-    }
+    eggs_obs::exit_code("eggsshuckle", serve(args))
 }
 
 fn serve(args: args::Args) -> anyhow::Result<()> {
@@ -42,29 +35,4 @@ fn serve(args: args::Args) -> anyhow::Result<()> {
         tracing::info!("stopped");
         Ok(())
     })
-}
-
-/// Formats an error and its causes as one sentence, and skips repeated causes.
-fn sentence(error: &anyhow::Error) -> String {
-    error.chain().fold(String::new(), |said, cause| {
-        let cause = cause.to_string();
-        match said.as_str() {
-            "" => cause,
-            _ if said.contains(&cause) => said,
-            _ => format!("{said}: {cause}"),
-        }
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn causes_are_said_once() {
-        let error = anyhow::anyhow!("disk full")
-            .context("write x: disk full")
-            .context("start");
-        assert_eq!(sentence(&error), "start: write x: disk full");
-    }
 }

@@ -128,6 +128,7 @@ impl Registry {
         let serving = CancellationToken::new();
         // Other processes ask about this one before its replica has started.
         let server = tokio::spawn(server.run(serving.clone()));
+        eggs_obs::notify_started();
         let started = tokio::select! {
             started = begin(&config, &mut host, &handler) => started.map(Some),
             () = shutdown.cancelled() => Ok(None),
