@@ -1101,6 +1101,11 @@ void wire_get_inline_policy(struct eggs_reader *r, struct wire_inline_policy *v)
 	v->inline_bytes_max = eggs_get_int(r, 32);
 }
 
+void wire_get_age_policy(struct eggs_reader *r, struct wire_age_policy *v)
+{
+	wire_get_option_u64(r, &v->hdd_after_ms);
+}
+
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1119,6 +1124,9 @@ void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 		break;
 	case wire_policy_is_inlined:
 		wire_get_inline_policy(r, &v->inlined);
+		break;
+	case wire_policy_is_age:
+		wire_get_age_policy(r, &v->age);
 		break;
 	default:
 		eggs_reader_fail(r);

@@ -121,6 +121,7 @@ enum {
 	wire_block_request_is_report = 5,
 	wire_block_request_is_damaged = 6,
 	wire_block_request_is_read_known = 7,
+	wire_block_request_is_locate = 8,
 };
 
 struct wire_block_request {
@@ -662,6 +663,7 @@ enum {
 	wire_shard_change_is_drop_reference = 47,
 	wire_shard_change_is_report_references = 48,
 	wire_shard_change_is_settle_references = 49,
+	wire_shard_change_is_assign_to_hdd = 50,
 };
 
 struct wire_shard_change {
@@ -882,6 +884,7 @@ enum {
 	wire_block_reply_is_blocks = 4,
 	wire_block_reply_is_noted = 5,
 	wire_block_reply_is_damaged = 6,
+	wire_block_reply_is_positions = 7,
 };
 
 struct wire_block_reply {
@@ -1027,12 +1030,18 @@ struct wire_inline_policy {
 };
 void wire_get_inline_policy(struct eggs_reader *r, struct wire_inline_policy *v);
 
+struct wire_age_policy {
+	struct wire_option_u64 hdd_after_ms;
+};
+void wire_get_age_policy(struct eggs_reader *r, struct wire_age_policy *v);
+
 enum {
 	wire_policy_is_snapshot = 0,
 	wire_policy_is_extent = 1,
 	wire_policy_is_class = 2,
 	wire_policy_is_stripe = 3,
 	wire_policy_is_inlined = 4,
+	wire_policy_is_age = 5,
 };
 
 struct wire_policy {
@@ -1043,6 +1052,7 @@ struct wire_policy {
 		struct wire_class_policy class;
 		struct wire_stripe_policy stripe;
 		struct wire_inline_policy inlined;
+		struct wire_age_policy age;
 	};
 };
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v);

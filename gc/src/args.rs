@@ -32,9 +32,9 @@ pub struct Args {
     #[arg(long, default_value_t = 600)]
     pub heal_after_s: u64,
     /// MB per second that making blocks again may read and write over the network; 0 for no limit
-    #[arg(long, default_value_t = 500)]
+    #[arg(long, default_value_t = 600)]
     pub heal_mb_per_s: u64,
-    /// MB per second that moving blocks to emptier disks may read and write; 0 for no balancing
+    /// MB per second for moving blocks to emptier disks, and old files to HDD; 0 turns both off
     #[arg(long, default_value_t = 50)]
     pub balance_mb_per_s: u64,
     /// Seconds between rounds of balancing. Moved blocks must be erased meanwhile, which takes up to

@@ -1,24 +1,29 @@
 //! The background loops besides collection: they heal, balance and scrub.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime};
 
 use eggs_client::Client;
 use eggs_proto::work::WorkKind;
 
 use crate::Args;
+use crate::ageing::AgeingRound;
 use crate::balance;
 use crate::control::{WorkControl, WorkControls};
 use crate::heal;
 use crate::healer::RemoteHealCluster;
-use crate::metrics::GcMetrics;
+use crate::metrics::{GcMetrics, timestamp};
 use crate::planning::RecentAttempts;
 use crate::reported;
-use crate::scrub::{PositionFile, ScrubPosition, ScrubStats, bytes_from, scrub_page};
+use crate::scrub::{PositionFile, ScrubPosition, bytes_from, scrub_batch};
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// After this time, the plan of a round of balancing is too old.
 const BALANCE_ROUND_MAX: Duration = Duration::from_secs(3600);
+
+/// The search for old files takes a tenth of the time, but pauses for a day at most.
+const AGEING_REST_FACTOR: u32 = 9;
+const AGEING_REST_MAX: Duration = Duration::from_secs(86_400);
 
 pub(crate) async fn heal_loop(
     client: &Client,
@@ -79,6 +84,34 @@ pub(crate) async fn heal_reported_loop(
     }
 }
 
+/// Waits for the next round of moving blocks.
+async fn wait_to_move(args: &Args, all: &WorkControls) {
+    let repair = all.of(WorkKind::Repair);
+    loop {
+        let repaired = repair.bytes.get();
+        tokio::time::sleep(Duration::from_secs(args.balance_every_s)).await;
+        // Repair comes first, unless it is stuck: it may wait for the space that moving frees.
+        let is_repairing = repair.left.get() > 0 && repair.bytes.get() > repaired;
+        // Without collection, a disk would give away more and stay as full.
+        if !is_repairing && !all.of(WorkKind::Collect).is_paused() {
+            return;
+        }
+    }
+}
+
+pub(crate) async fn ageing_loop(client: &Client, args: &Args, all: &WorkControls) {
+    if args.balance_mb_per_s == 0 {
+        return;
+    }
+    let work = all.of(WorkKind::Balance);
+    let healer = RemoteHealCluster::new(client, args.node(), work);
+    loop {
+        wait_to_move(args, all).await;
+        let searched = Box::pin(AgeingRound::new(client, &healer, work).run()).await;
+        tokio::time::sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX)).await;
+    }
+}
+
 pub(crate) async fn balance_loop(client: &Client, args: &Args, all: &WorkControls) {
     if args.balance_mb_per_s == 0 {
         return;
@@ -87,11 +120,7 @@ pub(crate) async fn balance_loop(client: &Client, args: &Args, all: &WorkControl
     let healer = RemoteHealCluster::new(client, args.node(), work);
     loop {
         work.left.set(0);
-        tokio::time::sleep(Duration::from_secs(args.balance_every_s)).await;
-        // Repair comes first. Without collection, a disk would give away more and stay as full.
-        if all.of(WorkKind::Repair).left.get() > 0 || all.of(WorkKind::Collect).is_paused() {
-            continue;
-        }
+        wait_to_move(args, all).await;
         let round = Box::pin(balance::round(client, &healer, work));
         if let Ok(Err(error)) = tokio::time::timeout(BALANCE_ROUND_MAX, round).await {
             tracing::warn!(%error, "a round of balancing was incomplete");
@@ -111,25 +140,24 @@ pub(crate) async fn scrub_loop(
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let file = PositionFile::in_directory(&args.dir);
     let mut position = file.load();
+    metrics.scrub_finished.set(position.finished);
     let every = Duration::from_secs_f64(args.scrub_every_h.clamp(0.0, 1e6) * 3600.0);
     let mut began = Instant::now();
     work.left.set(bytes_from(&healer, position).await);
     loop {
-        let mut stats = ScrubStats::default();
-        match scrub_page(&healer, position, work, &mut stats).await {
+        match scrub_batch(&healer, position, work, &|stats| metrics.scrubbed(&stats)).await {
             Ok(next) => position = next,
             Err(error) => {
                 tracing::debug!(%error, "a part of the scrub failed; trying again");
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
-        metrics.scrubbed(&stats);
         if position.is_end() {
-            let now = SystemTime::now().duration_since(UNIX_EPOCH);
-            metrics
-                .scrub_finished
-                .set(now.map_or(0, |now| now.as_secs() as i64));
-            position = ScrubPosition::default();
+            position = ScrubPosition {
+                finished: timestamp(SystemTime::now()),
+                ..ScrubPosition::default()
+            };
+            metrics.scrub_finished.set(position.finished);
             file.save(position);
             work.left.set(0);
             let rest = every.saturating_sub(began.elapsed());

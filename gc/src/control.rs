@@ -27,7 +27,8 @@ pub(crate) struct WorkControl {
     pub(crate) limit: TokenBucket,
     /// The work begins paused, so that a restart does not break the pause of an operator.
     paused: watch::Sender<bool>,
-    bytes: Cell<u64>,
+    /// All bytes so far.
+    pub(crate) bytes: Cell<u64>,
     /// See [`eggs_proto::work::WorkProgress::left`].
     pub(crate) left: Cell<u64>,
     history: RefCell<ProgressHistory>,

@@ -12,6 +12,7 @@ use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::AddAssign;
+use std::rc::Rc;
 use std::time::Duration;
 
 use eggs_client::ClientError;
@@ -29,9 +30,9 @@ const REST_INTERVALS: u32 = 8;
 /// Shards that are searched for lost blocks at the same time.
 const SHARDS_PARALLEL: usize = 4;
 /// Files whose extents are read at the same time.
-const FILES_PARALLEL: usize = 4;
+const FILES_PARALLEL: usize = 32;
 /// Extents that are healed at the same time, if their disks are not busy.
-const EXTENTS_PARALLEL: usize = 16;
+const EXTENTS_PARALLEL: usize = 32;
 /// The largest number of files in memory: of one shard, and of those on several lost disks.
 const FILES_MAX: usize = 1 << 20;
 /// A pass ends after this share of the files, within limits, to search again.
@@ -120,6 +121,8 @@ struct LostExtent {
     file: InodeId,
     extent: Extent,
     lost: Vec<u8>,
+    /// Shared by the search of a file and its extents. The last of them counts the file as done.
+    scope: Rc<HealScope>,
 }
 
 /// What to heal of a file.
@@ -289,11 +292,17 @@ impl<H: HealCluster> HealPass<'_, H> {
         let (sender, mut receiver) = mpsc::channel(EXTENTS_PARALLEL);
         let found = stream::poll_fn(|context| receiver.poll_recv(context));
         let heal = found.for_each_concurrent(EXTENTS_PARALLEL, |found: LostExtent| async move {
-            let LostExtent { file, extent, lost } = found;
+            let LostExtent {
+                file,
+                extent,
+                lost,
+                scope,
+            } = found;
             let _slots = self.slots.acquire(&extent, &lost).await;
             let mut healed = HealStats::default();
             heal_blocks(self.healer, file, &extent, &lost, &mut healed).await;
             *self.stats.borrow_mut() += healed;
+            self.count_if_done(scope);
         });
         futures::join!(search(sender), heal);
     }
@@ -312,12 +321,8 @@ impl<H: HealCluster> HealPass<'_, H> {
             };
             // A large file is on few disks, so several files take turns.
             stream::iter(page.into_iter().take_while(|_| !self.is_over()))
-                .for_each_concurrent(FILES_PARALLEL, async |file| {
+                .for_each_concurrent(FILES_PARALLEL, |file| {
                     self.search_file(file, HealScope::First(service), found)
-                        .await;
-                    self.files_left.update(|left| left.saturating_sub(1));
-                    // Its extents are still being healed.
-                    self.healer.note_files_left(self.files_left.get().max(1));
                 })
                 .await;
             after = next;
@@ -328,6 +333,25 @@ impl<H: HealCluster> HealPass<'_, H> {
     }
 
     async fn search_file(&self, file: InodeId, scope: HealScope, found: &mpsc::Sender<LostExtent>) {
+        let scope = Rc::new(scope);
+        self.search_extents(file, &scope, found).await;
+        self.count_if_done(scope);
+    }
+
+    fn count_if_done(&self, scope: Rc<HealScope>) {
+        if let Some(HealScope::First(_)) = Rc::into_inner(scope) {
+            self.files_left.update(|left| left.saturating_sub(1));
+            // Only the end of the pass knows whether any file is stuck.
+            self.healer.note_files_left(self.files_left.get().max(1));
+        }
+    }
+
+    async fn search_extents(
+        &self,
+        file: InodeId,
+        scope: &Rc<HealScope>,
+        found: &mpsc::Sender<LostExtent>,
+    ) {
         let mut offset = 0;
         while !self.is_over() {
             let (page, more) = match extents(self.healer, file, offset).await {
@@ -338,8 +362,13 @@ impl<H: HealCluster> HealPass<'_, H> {
             let is_last = !more || page.is_empty();
             for extent in page {
                 let lost = self.lost.blocks_of(&extent);
-                if self.is_due(&extent, &lost, scope) {
-                    let extent = LostExtent { file, extent, lost };
+                if self.is_due(&extent, &lost, **scope) {
+                    let extent = LostExtent {
+                        file,
+                        extent,
+                        lost,
+                        scope: scope.clone(),
+                    };
                     let _open_until_the_end = found.send(extent).await;
                 }
             }

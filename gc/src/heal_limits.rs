@@ -12,9 +12,9 @@ use crate::planning::blocks_of;
 /// Extents that are healed from one disk at the same time.
 const PER_DISK: usize = 4;
 /// Memory for all extents that are healed at the same time.
-const MEMORY_MIB: u32 = 256;
-/// Memory for each source, in MiB: the client reads blocks in steps.
-const SOURCE_MIB: u64 = 1;
+const MEMORY_MIB: u32 = 768;
+/// Most memory for each source: the client reads blocks in steps.
+const SOURCE_BYTES_MAX: u64 = 4 << 20;
 
 /// Limits the extents that are healed at the same time.
 pub(crate) struct HealSlots {
@@ -61,8 +61,9 @@ fn memory_mib(extent: &Extent, lost: &[u8]) -> u32 {
     let ExtentBody::Blocks { layout, .. } = &extent.body else {
         return 0;
     };
-    let made = (layout.block_bytes() * lost.len() as u64).div_ceil(1 << 20);
-    let mib = made + u64::from(layout.scheme.data) * SOURCE_MIB;
+    let made = layout.block_bytes() * lost.len() as u64;
+    let read = layout.block_bytes().min(SOURCE_BYTES_MAX) * u64::from(layout.scheme.data);
+    let mib = (made + read).div_ceil(1 << 20);
     u32::try_from(mib).unwrap_or(u32::MAX).min(MEMORY_MIB)
 }
 

@@ -9,7 +9,9 @@ use bytes::Bytes;
 use eggs_client::{Client, ClientError, Healed};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{BlockServiceId, ClusterMap, Extent, ExtentBlock, InodeId, NodeId, ShardId};
+use eggs_proto::{
+    BlockId, BlockServiceId, ClusterMap, Extent, ExtentBlock, InodeId, NodeId, ShardId,
+};
 
 use crate::control::WorkControl;
 use crate::planning::{HealTraffic, RepairShare, is_shard_of};
@@ -65,6 +67,13 @@ pub(crate) trait ScrubCluster: HealCluster {
 
     /// Lets the block service read and verify a block.
     fn check(&self, block: &ExtentBlock, bytes: u64) -> impl Future<Output = BlockCondition>;
+
+    /// Returns where blocks lie on their disk. Returns no positions if the service cannot tell.
+    fn locate(
+        &self,
+        service: BlockServiceId,
+        blocks: Vec<BlockId>,
+    ) -> impl Future<Output = Vec<u64>>;
 
     /// Lists confirmed damage on all disks of the process that serves `service`.
     fn damaged(
@@ -170,6 +179,18 @@ impl ScrubCluster for RemoteHealCluster<'_> {
         }
     }
 
+    async fn locate(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64> {
+        let request = BlockRequest::Locate { service, blocks };
+        match self
+            .client
+            .block_request(service, request, Bytes::new())
+            .await
+        {
+            Ok((BlockReply::Positions { positions }, _)) => positions,
+            Ok(_) | Err(_) => Vec::new(),
+        }
+    }
+
     async fn damaged(&self, service: BlockServiceId) -> Result<Vec<DamagedBlock>, ClientError> {
         let request = BlockRequest::Damaged { service };
         match self
@@ -216,6 +237,16 @@ pub(crate) async fn extents(
         Err(ClientError::Refused(_)) => Ok((Vec::new(), false)),
         Err(error) => Err(error),
     }
+}
+
+/// Fetches the extent that begins at `offset`, if it still exists.
+pub(crate) async fn extent_at(
+    healer: &impl HealCluster,
+    file: InodeId,
+    offset: u64,
+) -> Result<Option<Extent>, ClientError> {
+    let (page, _) = extents(healer, file, offset).await?;
+    Ok(page.into_iter().find(|extent| extent.offset == offset))
 }
 
 const EXTENTS_PER_QUERY: u32 = 64;

@@ -1,17 +1,21 @@
 //! Tests of healing and scrubbing on a cluster in memory.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use eggs_proto::block::DamagedBlock;
-use eggs_proto::{BlockServiceId, BlockState, ExtentBlock, InodeId, ServiceState};
+use eggs_proto::shard::AssignToHdd;
+use eggs_proto::{BlockServiceId, BlockState, ExtentBlock, InodeId, ServiceState, StorageClass};
 
+use crate::Cluster as _;
 use crate::control::WorkControl;
 use crate::heal::{self, HealStats};
+use crate::healer::{HealCluster as _, extent_at};
 use crate::pass::PassMemory;
-use crate::planning::RecentAttempts;
+use crate::planning::{AgeingStep, RecentAttempts};
 use crate::reported::{self, ReportStats};
-use crate::scrub::{PositionFile, ScrubPosition, ScrubStats, scrub_page};
+use crate::scrub::{PositionFile, ScrubPosition, ScrubStats, scrub_batch};
 use crate::testing::{ROOT, TestCluster};
 
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -28,17 +32,20 @@ fn heal(cluster: &TestCluster) -> HealStats {
 }
 
 fn scrub(cluster: &TestCluster) -> ScrubStats {
-    let (mut position, mut stats) = (ScrubPosition::default(), ScrubStats::default());
+    let (mut position, all) = (
+        ScrubPosition::default(),
+        RefCell::new(ScrubStats::default()),
+    );
+    let count = |stats: ScrubStats| {
+        let mut all = all.borrow_mut();
+        all.blocks += stats.blocks;
+        all.damaged += stats.damaged;
+        all.healed += stats.healed;
+    };
     while !position.is_end() {
-        position = run(scrub_page(
-            cluster,
-            position,
-            &WorkControl::new(0),
-            &mut stats,
-        ))
-        .unwrap();
+        position = run(scrub_batch(cluster, position, &WorkControl::new(0), &count)).unwrap();
     }
-    stats
+    all.take()
 }
 
 fn services(cluster: &TestCluster, file: InodeId) -> BTreeSet<BlockServiceId> {
@@ -256,6 +263,7 @@ fn a_scrub_goes_on_where_the_last_process_stopped() {
     assert_eq!(file.load(), ScrubPosition::default());
     let position = ScrubPosition {
         shard: 7,
+        finished: 9,
         after: Some(ROOT.get()),
     };
     file.save(position);
@@ -322,4 +330,52 @@ fn collectors_divide_the_work_and_take_over() {
     for file in &files {
         assert!(!services(&cluster, *file).contains(&second));
     }
+}
+
+#[test]
+fn a_scrub_sweeps_each_disk_in_order_and_checks_each_block_once() {
+    let cluster = TestCluster::new();
+    let write = |number| cluster.blocks(cluster.write(ROOT, &format!("f{number}")));
+    let mut all: Vec<_> = (0..20).flat_map(write).collect();
+    scrub(&cluster);
+    let mut checked = cluster.checked.take();
+    checked.sort_by_key(|block| block.service); // keeps the order within each disk
+    all.sort_by_key(|block| (block.service, !block.block.0));
+    assert_eq!(checked, all);
+
+    all.extend((20..90).flat_map(write)); // several batches
+    scrub(&cluster);
+    let mut checked = cluster.checked.take();
+    checked.sort_by_key(|block| block.block);
+    all.sort_by_key(|block| block.block);
+    assert_eq!(checked, all);
+}
+
+#[test]
+fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
+    let cluster = TestCluster::new();
+    let file = cluster.write(ROOT, "f");
+    let flash = services(&cluster, file);
+    let extent = || run(extent_at(&cluster, file, 0)).unwrap().unwrap();
+    let step = || AgeingStep::of(&cluster.map(), &extent());
+    let others = (1..)
+        .map(BlockServiceId)
+        .filter(|disk| !flash.contains(disk));
+    let hard: BTreeSet<_> = others.take(3).collect();
+    for disk in &hard {
+        assert_eq!(step(), AgeingStep::NoRoom);
+        cluster.map.borrow_mut().services[disk.0 as usize - 1].class = StorageClass::Hdd;
+    }
+    assert_eq!(step(), AgeingStep::Assign);
+    run(cluster.change(file.shard(), AssignToHdd { file, offset: 0 })).unwrap();
+    for first in 0..3 {
+        assert_eq!(step(), AgeingStep::Move((first..3).collect()));
+        run(cluster.heal(file, &extent(), &[first])).unwrap();
+    }
+    assert_eq!((step(), services(&cluster, file)), (AgeingStep::Done, hard));
+    collect(&cluster);
+    assert_eq!(
+        (cluster.erased.borrow().len(), cluster.violations()),
+        (3, 0)
+    );
 }

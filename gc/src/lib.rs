@@ -8,8 +8,9 @@
 //! 3. Erase garbage at the block services, and pass the proofs to the shard.
 //!
 //! Background loops heal blocks that are missing or on lost disks ([`heal`]), heal damage that
-//! clients reported ([`reported`]), and verify every block from time to time ([`scrub`]). Another
-//! one evens out the disks ([`balance`]). Operators pause and throttle them all ([`control`]).
+//! clients reported ([`reported`]), and verify every block from time to time ([`scrub`]). Others
+//! even out the disks ([`balance`]) and move old files to HDD ([`ageing`]).
+//! Operators pause and throttle them all ([`control`]).
 //!
 //! **Invariant:** every request may be repeated. So the collector can be killed at any point.
 //!
@@ -20,6 +21,7 @@
 //!
 //! **Invariant:** memory and concurrent requests are bounded. The next pass does the rest.
 
+mod ageing;
 mod args;
 mod background;
 mod balance;

@@ -1,5 +1,7 @@
 //! Metrics of the garbage collector.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use eggs_obs::metric_table;
 use eggs_proto::work::{WorkKind, WorkProgress};
 
@@ -14,7 +16,7 @@ metric_table! {
         pub(crate) passes: Counter = "eggs_gc_passes_total", "Passes over all shards";
         pub(crate) pass_seconds: Histogram = "eggs_gc_pass_seconds", "Time that a pass took";
         pub(crate) last_pass: Gauge = "eggs_gc_last_pass_timestamp_seconds",
-            "When the last pass ended, seconds since 1970";
+            "When a pass last reached all shards, seconds since 1970";
         files: Counter = "eggs_gc_collected_files_total", "Transient files destroyed";
         snapshots: Counter = "eggs_gc_collected_snapshots_total", "Snapshots collected";
         directories: Counter = "eggs_gc_collected_directories_total", "Removed directories collected";
@@ -99,6 +101,15 @@ impl GcMetrics {
         self.blocks_left.set(gauge(stats.blocks_left));
         self.waiting.set(gauge(stats.waiting));
     }
+}
+
+/// Seconds since 1970.
+pub(crate) fn timestamp(time: SystemTime) -> i64 {
+    gauge(
+        time.duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs(),
+    )
 }
 
 fn gauge(count: u64) -> i64 {

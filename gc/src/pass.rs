@@ -36,6 +36,8 @@ pub struct PassResult {
     pub stats: PassStats,
     /// Facts that determine when the next pass begins.
     pub facts: PassFacts,
+    /// Whether every shard answered.
+    pub is_complete: bool,
 }
 
 /// The error for a reply that does not fit the request.
@@ -86,7 +88,11 @@ pub async fn run(cluster: &impl Cluster, memory: &mut PassMemory) -> PassResult 
         took: started.elapsed(),
         due_in_ms: due_in_ms(&usages, memory),
     };
-    PassResult { stats, facts }
+    PassResult {
+        stats,
+        facts,
+        is_complete: usages.iter().all(Option::is_some),
+    }
 }
 
 /// Milliseconds until the next deadline, by the clock of its shard.

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::{
-    BlockServiceId, BlockState, ClusterMap, Extent, ExtentBody, NodeId, ServiceState,
+    BlockServiceId, BlockState, ClusterMap, ExtentBlock, ExtentBody, InodeId, NodeId, ServiceState,
 };
 use futures::{StreamExt, stream};
 
 use crate::heal::{HealStats, heal_blocks};
-use crate::healer::{BlockCondition, ScrubCluster, extents};
+use crate::healer::{BlockCondition, ScrubCluster, extent_at};
 use crate::planning::{RecentAttempts, ReportedExtent};
 
 /// Processes that are asked at the same time.
@@ -81,47 +81,41 @@ fn one_service_of_each_process(map: &ClusterMap) -> Vec<BlockServiceId> {
 }
 
 async fn heal_reported(healer: &impl ScrubCluster, reported: &ReportedExtent) -> ReportStats {
-    let mut stats = ReportStats::default();
-    let (file, offset) = (reported.file, reported.offset);
-    let found = match extents(healer, file, offset).await {
-        Ok((page, _)) => page.into_iter().next(),
-        Err(error) => {
-            stats.healed.fail(error);
-            return stats;
-        }
+    let is_reported = |block: &ExtentBlock| {
+        let same = |told: &DamagedBlock| (told.service, told.block) == (block.service, block.block);
+        reported.blocks.iter().any(same)
     };
-    let Some(extent) = found.filter(|extent| extent.offset == offset) else {
-        return stats;
-    };
-    let damaged = damaged_blocks(healer, &extent, &reported.blocks).await;
-    if damaged.is_empty() {
-        return stats;
-    }
-    tracing::warn!(%file, offset, blocks = ?damaged, "readers found damaged blocks; healing them");
-    stats.damaged = damaged.len() as u64;
-    heal_blocks(healer, file, &extent, &damaged, &mut stats.healed).await;
-    stats
+    heal_damaged(healer, reported.file, reported.offset, is_reported).await
 }
 
-/// Positions of the extent's blocks that are reported and damaged.
-async fn damaged_blocks(
+/// Checks the suspected blocks of an extent as it is now, and heals the damaged ones.
+pub(crate) async fn heal_damaged(
     healer: &impl ScrubCluster,
-    extent: &Extent,
-    reported: &[DamagedBlock],
-) -> Vec<u8> {
+    file: InodeId,
+    offset: u64,
+    is_suspect: impl Fn(&ExtentBlock) -> bool,
+) -> ReportStats {
+    let mut stats = ReportStats::default();
+    let found = extent_at(healer, file, offset).await;
+    let Ok(Some(extent)) = found.map_err(|error| stats.healed.fail(error)) else {
+        return stats;
+    };
     let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
-        return Vec::new();
+        return stats;
     };
     let mut damaged = Vec::new();
     for (index, block) in (0u8..).zip(blocks) {
-        let same = |told: &DamagedBlock| (told.service, told.block) == (block.service, block.block);
-        if block.state != BlockState::Stored || !reported.iter().any(same) {
-            continue;
-        }
-        match healer.check(block, layout.block_bytes()).await {
-            BlockCondition::Damaged => damaged.push(index),
-            BlockCondition::Intact | BlockCondition::Unknown => {}
+        if block.state == BlockState::Stored
+            && is_suspect(block)
+            && healer.check(block, layout.block_bytes()).await == BlockCondition::Damaged
+        {
+            damaged.push(index);
         }
     }
-    damaged
+    if !damaged.is_empty() {
+        tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; healing them");
+        stats.damaged = damaged.len() as u64;
+        heal_blocks(healer, file, &extent, &damaged, &mut stats.healed).await;
+    }
+    stats
 }

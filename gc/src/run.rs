@@ -1,6 +1,6 @@
 //! Starts the process and runs it until shutdown.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use eggs_client::{Client, ClientConfig, ClientError};
@@ -12,10 +12,10 @@ use eggs_rpc::{ClientLimits, Credentials, PeerRole};
 use tokio_util::sync::CancellationToken;
 
 use crate::Args;
-use crate::background::{balance_loop, heal_loop, heal_reported_loop, scrub_loop};
+use crate::background::{ageing_loop, balance_loop, heal_loop, heal_reported_loop, scrub_loop};
 use crate::cluster::RemoteCluster;
 use crate::control::{WorkControl, WorkControls};
-use crate::metrics::GcMetrics;
+use crate::metrics::{GcMetrics, timestamp};
 use crate::pass::{self, PassMemory, PassResult};
 use crate::planning::PassSchedule;
 
@@ -41,6 +41,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let table = GcMetrics::register(&metrics);
     let health = Health::default();
     let http = HttpServer::bind(args.http).await?;
+    eggs_obs::notify_started();
     let node = args.node();
     let member = Member {
         node,
@@ -70,6 +71,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
             repair.run(async || heal_loop(&client, &args, repair, &table).await),
             repair.run(async || heal_reported_loop(&client, &args, repair, &table).await),
             balance.run(async || balance_loop(&client, &args, &all).await),
+            balance.run(async || ageing_loop(&client, &args, &all).await),
             scrub.run(async || scrub_loop(&client, &args, scrub, &table).await),
         );
         Ok(())
@@ -128,15 +130,18 @@ async fn collect_loop(
     let mut memory = PassMemory::default();
     let mut complained = false;
     loop {
-        let PassResult { stats, facts } = pass::run(cluster, &mut memory).await;
+        let PassResult {
+            stats,
+            facts,
+            is_complete,
+        } = pass::run(cluster, &mut memory).await;
         metrics.count(&stats);
         work.count(stats.bytes);
         work.left.set(stats.blocks_left);
         metrics.pass_seconds.observe(facts.took.as_secs_f64());
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        metrics
-            .last_pass
-            .set(now.map_or(0, |now| now.as_secs() as i64));
+        if is_complete {
+            metrics.last_pass.set(timestamp(SystemTime::now()));
+        }
         if stats.is_productive() {
             tracing::info!(
                 files = stats.files,

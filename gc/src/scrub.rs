@@ -1,19 +1,36 @@
 //! The scrub: block services verify every block of every file, and the collector heals damaged
-//! ones. It checks one block at a time at a limited rate, and continues after a restart.
+//! ones. It has a limited rate, and continues after a restart.
+//!
+//! The collector takes a batch of blocks from the metadata, so it also notices those that a disk has
+//! lost. Then it sweeps each disk from start to end, one block at a time.
+//!
+//! **Invariant:** a batch may be hours old. So only a second check, with the current extent, counts
+//! a block as damaged.
 
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use eggs_client::ClientError;
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{BlockState, Extent, ExtentBody, InodeId, SHARD_COUNT, ShardId};
+use eggs_proto::{
+    BlockServiceId, BlockState, Extent, ExtentBlock, ExtentBody, InodeId, LOCATE_BLOCKS_MAX,
+    SHARD_COUNT, ShardId,
+};
+use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
 use crate::control::WorkControl;
-use crate::heal::{HealStats, heal_blocks};
+use crate::heal::HealStats;
 use crate::healer::{BlockCondition, ScrubCluster, extents, files};
+use crate::reported::heal_damaged;
 
 /// Files per query.
 const PAGE: u32 = 64;
+/// A batch is full with so many blocks and files. A restart repeats the current batch.
+const BATCH_ITEMS: usize = if cfg!(test) { 100 } else { 1 << 16 };
+/// Disks that verify blocks at the same time.
+const DISKS_PARALLEL: usize = 8;
 /// Bytes that each file adds to those of its blocks, so that the rate also limits small files.
 const FILE_BYTES: u64 = 4096;
 
@@ -37,6 +54,9 @@ pub(crate) struct ScrubPosition {
     pub shard: usize,
     /// The last scrubbed file, as a number.
     pub after: Option<u64>,
+    /// When the scrub before ended, in seconds since 1970; 0 if there was none.
+    #[serde(default)]
+    pub finished: i64,
 }
 
 impl ScrubPosition {
@@ -49,6 +69,7 @@ impl ScrubPosition {
         Self {
             shard: self.shard + 1,
             after: None,
+            ..self
         }
     }
 }
@@ -68,7 +89,7 @@ impl PositionFile {
     }
 
     pub fn save(&self, position: ScrubPosition) {
-        let text = serde_json::to_vec(&position).expect("two numbers can be written");
+        let text = serde_json::to_vec(&position).expect("numbers can be written");
         if let Err(error) = std::fs::write(&self.0, text) {
             tracing::debug!(path = %self.0.display(), %error, "the place of the scrub was not kept");
         }
@@ -90,92 +111,167 @@ pub(crate) async fn bytes_from(healer: &impl ScrubCluster, position: ScrubPositi
     bytes
 }
 
-/// Scrubs a page of files and returns the next position.
-pub(crate) async fn scrub_page(
+/// Scrubs a batch of files and returns the next position. Passes statistics on after each block.
+pub(crate) async fn scrub_batch(
     healer: &impl ScrubCluster,
-    position: ScrubPosition,
+    mut position: ScrubPosition,
     work: &WorkControl,
-    stats: &mut ScrubStats,
+    count: &dyn Fn(ScrubStats),
 ) -> Result<ScrubPosition, ClientError> {
-    let Some(shard) = u8::try_from(position.shard).ok().map(ShardId) else {
-        return Ok(position.next_shard());
+    let mut batch = ScrubBatch {
+        healer,
+        work,
+        count,
+        disks: BTreeMap::new(),
+        items: 0,
+        suspects: RefCell::default(),
     };
-    if !healer.is_mine(shard) {
-        return Ok(position.next_shard());
+    while batch.items < BATCH_ITEMS && !position.is_end() {
+        position = batch.add_page(position).await?;
     }
-    let query = ShardQuery::VisitFiles {
-        after: position.after.and_then(|raw| InodeId::try_from(raw).ok()),
-        limit: PAGE,
-    };
-    let (page, more) = files(healer, shard, query).await?;
-    for file in &page {
-        scrub_file(healer, *file, work, stats).await?;
-        work.limit.take(FILE_BYTES).await;
-    }
-    Ok(match page.last() {
-        Some(last) if more => ScrubPosition {
-            after: Some(last.get()),
-            ..position
-        },
-        Some(_) | None => position.next_shard(),
-    })
+    batch.sweep().await;
+    Ok(position)
 }
 
-async fn scrub_file(
-    healer: &impl ScrubCluster,
-    file: InodeId,
-    work: &WorkControl,
-    stats: &mut ScrubStats,
-) -> Result<(), ClientError> {
-    let mut offset = 0;
-    loop {
-        let (page, more) = extents(healer, file, offset).await?;
-        for extent in &page {
-            let damaged = scrub_extent(healer, extent, work, stats).await;
-            if damaged.is_empty() {
-                continue;
+/// A block that waits for its check.
+struct ListedBlock {
+    block: ExtentBlock,
+    bytes: u64,
+    /// Its file, and the first byte of its extent.
+    extent: (InodeId, u64),
+    on_disk: u64,
+}
+
+struct ScrubBatch<'a, H> {
+    healer: &'a H,
+    work: &'a WorkControl,
+    count: &'a dyn Fn(ScrubStats),
+    disks: BTreeMap<BlockServiceId, Vec<ListedBlock>>,
+    /// Blocks and files so far.
+    items: usize,
+    /// Extents in which this sweep has met damage.
+    suspects: RefCell<BTreeSet<(InodeId, u64)>>,
+}
+
+impl<H: ScrubCluster> ScrubBatch<'_, H> {
+    /// Adds files until the batch is full or their page ends. Returns the next position.
+    async fn add_page(
+        &mut self,
+        mut position: ScrubPosition,
+    ) -> Result<ScrubPosition, ClientError> {
+        let shard = u8::try_from(position.shard).ok().map(ShardId);
+        let Some(shard) = shard.filter(|shard| self.healer.is_mine(*shard)) else {
+            return Ok(position.next_shard());
+        };
+        let query = ShardQuery::VisitFiles {
+            after: position.after.and_then(|raw| InodeId::try_from(raw).ok()),
+            limit: PAGE,
+        };
+        let (page, more) = files(self.healer, shard, query).await?;
+        for file in &page {
+            if self.items >= BATCH_ITEMS {
+                return Ok(position);
             }
-            let at = extent.offset;
-            tracing::warn!(%file, offset = at, blocks = ?damaged, "blocks are damaged; healing them");
-            heal_blocks(healer, file, extent, &damaged, &mut stats.healed).await;
+            self.add_file(*file).await?;
+            position.after = Some(file.get());
         }
-        offset = page.last().map_or(offset, Extent::end);
-        if !more || page.is_empty() {
-            return Ok(());
-        }
+        Ok(if more && !page.is_empty() {
+            position
+        } else {
+            position.next_shard()
+        })
     }
-}
 
-/// Verifies the blocks of an extent and returns the positions of damaged ones.
-async fn scrub_extent(
-    healer: &impl ScrubCluster,
-    extent: &Extent,
-    work: &WorkControl,
-    stats: &mut ScrubStats,
-) -> Vec<u8> {
-    let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
-        return Vec::new();
-    };
-    let bytes = layout.block_bytes();
-    let mut damaged = Vec::new();
-    for (index, block) in (0u8..).zip(blocks) {
-        let map = healer.map();
-        let serves = map
-            .service(block.service)
-            .is_some_and(|info| info.state.takes_reads());
-        if block.state != BlockState::Stored || !serves {
-            continue;
+    async fn add_file(&mut self, file: InodeId) -> Result<(), ClientError> {
+        self.work.limit.take(FILE_BYTES).await;
+        self.items += 1;
+        let (mut next, mut swept) = (Some(0), 0);
+        while let Some(offset) = next {
+            // A huge file needs several sweeps.
+            if self.items - swept > BATCH_ITEMS {
+                self.sweep().await;
+                swept = self.items;
+            }
+            let (page, more) = extents(self.healer, file, offset).await?;
+            next = page.last().map(Extent::end).filter(|_| more);
+            page.iter().for_each(|extent| self.add_extent(file, extent));
         }
-        match healer.check(block, bytes).await {
-            BlockCondition::Intact => {}
-            BlockCondition::Damaged => damaged.push(index),
-            BlockCondition::Unknown => continue,
-        }
-        stats.blocks += 1;
-        stats.bytes += bytes;
-        work.advance(bytes);
-        work.transfer(bytes).await;
+        Ok(())
     }
-    stats.damaged += damaged.len() as u64;
-    damaged
+
+    fn add_extent(&mut self, file: InodeId, extent: &Extent) {
+        let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
+            return;
+        };
+        self.items += blocks.len();
+        for block in blocks
+            .iter()
+            .filter(|block| block.state == BlockState::Stored)
+        {
+            let listed = ListedBlock {
+                block: *block,
+                bytes: layout.block_bytes(),
+                extent: (file, extent.offset),
+                on_disk: 0,
+            };
+            self.disks.entry(block.service).or_default().push(listed);
+        }
+    }
+
+    async fn sweep(&mut self) {
+        let disks = stream::iter(std::mem::take(&mut self.disks));
+        disks
+            .for_each_concurrent(DISKS_PARALLEL, |(disk, blocks)| {
+                self.sweep_disk(disk, blocks)
+            })
+            .await;
+        self.suspects.take();
+    }
+
+    fn serves(&self, disk: BlockServiceId) -> bool {
+        self.healer
+            .map()
+            .service(disk)
+            .is_some_and(|info| info.state.takes_reads())
+    }
+
+    async fn sweep_disk(&self, disk: BlockServiceId, mut blocks: Vec<ListedBlock>) {
+        for some in blocks
+            .chunks_mut(LOCATE_BLOCKS_MAX)
+            .filter(|_| self.serves(disk))
+        {
+            let ids = some.iter().map(|listed| listed.block.block).collect();
+            for (listed, position) in some.iter_mut().zip(self.healer.locate(disk, ids).await) {
+                listed.on_disk = position;
+            }
+        }
+        blocks.sort_by_key(|listed| listed.on_disk);
+        for listed in blocks.iter().filter(|_| self.serves(disk)) {
+            self.verify(listed).await;
+        }
+    }
+
+    async fn verify(&self, listed: &ListedBlock) {
+        let (bytes, (file, offset)) = (listed.bytes, listed.extent);
+        // Checks that fail wait as well. Otherwise a short outage would skip the rest of a disk.
+        self.work.transfer(bytes).await;
+        self.work.advance(bytes);
+        let mut stats = ScrubStats {
+            blocks: 1,
+            bytes,
+            ..ScrubStats::default()
+        };
+        match self.healer.check(&listed.block, bytes).await {
+            BlockCondition::Unknown => return,
+            BlockCondition::Damaged if self.suspects.borrow_mut().insert(listed.extent) => {
+                let found = heal_damaged(self.healer, file, offset, |block| {
+                    self.serves(block.service)
+                })
+                .await;
+                (stats.damaged, stats.healed) = (found.damaged, found.healed);
+            }
+            BlockCondition::Intact | BlockCondition::Damaged => {}
+        }
+        (self.count)(stats);
+    }
 }

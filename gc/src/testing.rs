@@ -60,6 +60,8 @@ pub struct TestCluster {
     pub rotten: RefCell<BTreeSet<eggs_proto::BlockId>>,
     /// Healed extents in order: their files, and where the lost blocks were.
     pub healed: RefCell<Vec<(InodeId, Vec<BlockServiceId>)>>,
+    /// Checked blocks in order.
+    pub checked: RefCell<Vec<ExtentBlock>>,
     /// The collector that acts.
     node: Cell<NodeId>,
     /// Interventions, each before the collector's request with this number.
@@ -111,6 +113,7 @@ impl TestCluster {
             reported: RefCell::default(),
             rotten: RefCell::default(),
             healed: RefCell::default(),
+            checked: RefCell::default(),
             node: Cell::new(NodeId::new(ProcessRole::Gc, 0)),
             meanwhile: RefCell::default(),
         }
@@ -605,12 +608,18 @@ impl ScrubCluster for TestCluster {
     }
 
     async fn check(&self, block: &ExtentBlock, _bytes: u64) -> BlockCondition {
+        self.checked.borrow_mut().push(*block);
         let is_rotten = self.rotten.borrow().contains(&block.block);
         match (self.down.borrow().contains(&block.service), is_rotten) {
             (true, _) => BlockCondition::Unknown,
             (false, true) => BlockCondition::Damaged,
             (false, false) => BlockCondition::Intact,
         }
+    }
+
+    /// These disks fill from their end.
+    async fn locate(&self, _: BlockServiceId, blocks: Vec<eggs_proto::BlockId>) -> Vec<u64> {
+        blocks.iter().map(|block| !block.0).collect()
     }
 
     async fn damaged(&self, service: BlockServiceId) -> Result<Vec<DamagedBlock>, ClientError> {

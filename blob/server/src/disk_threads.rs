@@ -5,8 +5,11 @@
 //! **Invariant:** no kind of work occupies all threads. So reads continue while writes wait for an
 //! fsync, and vice versa.
 //!
-//! **Invariant:** each kind of work has a bounded queue, and the kinds take turns. Scrubbing has
-//! one thread. It runs when no other job waits, or after [`SCRUB_PATIENCE`].
+//! **Invariant:** each kind of work has a bounded queue, and the urgent kinds take turns.
+//!
+//! **Invariant:** repair and scrubbing have one thread each, and start a job when the disk is idle.
+//! So a client waits for at most one job of each. On a busy disk they keep a share of the time: see
+//! [`PATIENCE_FACTOR`].
 //!
 //! **Invariant:** a kind of work without progress for [`STUCK`] refuses new jobs, and cancels
 //! queued ones. So a stuck disk does not collect requests.
@@ -16,17 +19,21 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use eggs_proto::hello::PeerRole;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 /// Most threads of one disk.
 const THREADS_MAX: usize = 8;
 /// Most threads of each kind of work, in the order of the kinds.
-const THREADS_PER_KIND_MAX: [usize; KINDS] = [THREADS_MAX - 2, THREADS_MAX - 2, 2, 1];
+const THREADS_PER_KIND_MAX: [usize; KINDS] = [THREADS_MAX - 2, THREADS_MAX - 2, 2, 1, 1];
 /// Time without progress after which queued work counts as stuck. A disk with 200 MB/s writes six
 /// of the largest blocks in this time. A slower one sheds load.
 const STUCK: Duration = Duration::from_secs(3);
-/// Longest wait of scrubbing while other work is queued.
-const SCRUB_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a kind gives way to the kinds before it, in durations of its own last job. Repair gets
+/// a quarter of a busy disk's time, and scrubbing a twentieth.
+const PATIENCE_FACTOR: [u32; KINDS] = [0, 0, 0, 3, 19];
+/// No job gives way for longer.
+const PATIENCE_MAX: Duration = Duration::from_secs(1);
 /// Idle time after which a thread ends.
 const IDLE: Duration = Duration::from_secs(10);
 /// Small stacks suffice, because threads keep large buffers on the heap.
@@ -41,12 +48,23 @@ pub(crate) enum WorkKind {
     Write,
     /// Lists of blocks, and maintenance.
     Background,
+    /// Reads and writes of the collectors, which rebuild and move blocks.
+    Repair,
     /// Checks of blocks, which are never urgent.
     Scrub,
 }
 
-const KINDS: usize = 4;
-const SCRUB: usize = WorkKind::Scrub as usize;
+impl WorkKind {
+    /// The kind of a read or write. The only servers that ask for them are the collectors.
+    pub const fn asked_by(self, role: PeerRole) -> Self {
+        match role {
+            PeerRole::Client => self,
+            PeerRole::Server => Self::Repair,
+        }
+    }
+}
+
+const KINDS: usize = 5;
 
 /// The queue is full, or the disk is stuck.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +87,8 @@ struct PoolState {
     /// Time of the last progress of each kind: a job began, ended, or joined an empty queue.
     moved: [Instant; KINDS],
     running: [usize; KINDS],
+    /// How long the next job of each kind gives way.
+    patience: [Duration; KINDS],
     /// The kind that ran last.
     turn: usize,
     threads: usize,
@@ -87,6 +107,7 @@ impl DiskThreads {
                 queues: Default::default(),
                 moved: [Instant::now(); KINDS],
                 running: [0; KINDS],
+                patience: [Duration::ZERO; KINDS],
                 turn: 0,
                 threads: 0,
                 idle: 0,
@@ -156,27 +177,37 @@ impl PoolShared {
     /// The main loop of a thread.
     fn work(&self) {
         let mut state = self.lock();
-        while let Some((kind, job)) = state.next() {
+        while let Some((kind, job)) = self.wait_for_job(&mut state) {
+            // Another thread has to watch the jobs that still give way.
+            if (0..KINDS).any(|kind| state.allowed(kind)) {
+                self.wake.notify_one();
+            }
             drop(state);
+            let began = Instant::now();
             // The panic was logged. The waiting request notices the closed channel.
             let _ = catch_unwind(AssertUnwindSafe(job));
             state = self.lock();
-            state.running[kind] -= 1;
-            state.moved[kind] = Instant::now();
-            self.wait_for_job(&mut state);
+            state.finish(kind, began, Instant::now());
         }
         state.threads -= 1;
     }
 
-    /// Waits for a job that may run, for at most [`IDLE`].
-    fn wait_for_job(&self, state: &mut MutexGuard<'_, PoolState>) {
-        if state.may_run() || state.stopping {
-            return;
+    /// Waits for a job that may run. Returns `None` after [`IDLE`] without one.
+    fn wait_for_job(&self, state: &mut MutexGuard<'_, PoolState>) -> Option<(usize, Job)> {
+        let end = Instant::now() + IDLE;
+        while !state.stopping {
+            let now = Instant::now();
+            if let Some(job) = state.next(now) {
+                return Some(job);
+            }
+            let waiting = (0..KINDS).filter(|kind| state.allowed(*kind));
+            let due = waiting.map(|kind| state.due(kind)).min();
+            let until = due.or((now < end).then_some(end))?;
+            state.idle += 1;
+            self.wake.wait_until(state, until);
+            state.idle -= 1;
         }
-        state.idle += 1;
-        let needless = |state: &mut PoolState| !state.may_run() && !state.stopping;
-        self.wake.wait_while_for(state, needless, IDLE);
-        state.idle -= 1;
+        None
     }
 }
 
@@ -189,32 +220,31 @@ impl PoolState {
         !self.queues[kind].is_empty() && self.moved[kind].elapsed() >= STUCK
     }
 
-    fn may_run(&self) -> bool {
-        (0..KINDS).any(|kind| self.allowed(kind))
+    /// When the next job of a kind runs even on a busy disk.
+    fn due(&self, kind: usize) -> Instant {
+        self.moved[kind] + self.patience[kind]
+    }
+
+    fn may_run(&self, kind: usize, now: Instant) -> bool {
+        let is_idle = |other: usize| self.running[other] == 0 && self.queues[other].is_empty();
+        self.allowed(kind) && (now >= self.due(kind) || (0..kind).all(is_idle))
     }
 
     /// Takes the next job; the kinds take turns.
-    fn next(&mut self) -> Option<(usize, Job)> {
-        if self.stopping {
-            return None;
-        }
-        let kind = self.whose_turn()?;
+    fn next(&mut self, now: Instant) -> Option<(usize, Job)> {
+        let mut kinds = (1..=KINDS).map(|step| (self.turn + step) % KINDS);
+        let kind = kinds.find(|kind| self.may_run(*kind, now))?;
         let job = self.queues[kind].pop_front()?;
         self.turn = kind;
         self.running[kind] += 1;
-        self.moved[kind] = Instant::now();
+        self.moved[kind] = now;
         Some((kind, job))
     }
 
-    /// The kind to run next. Scrubbing comes last, unless it has waited too long.
-    fn whose_turn(&self) -> Option<usize> {
-        let scrub = self.allowed(SCRUB);
-        if scrub && self.moved[SCRUB].elapsed() >= SCRUB_PATIENCE {
-            return Some(SCRUB);
-        }
-        let mut kinds = (1..=KINDS).map(|step| (self.turn + step) % KINDS);
-        let urgent = kinds.find(|kind| *kind != SCRUB && self.allowed(*kind));
-        urgent.or(scrub.then_some(SCRUB))
+    fn finish(&mut self, kind: usize, began: Instant, now: Instant) {
+        self.running[kind] -= 1;
+        self.moved[kind] = now;
+        self.patience[kind] = ((now - began) * PATIENCE_FACTOR[kind]).min(PATIENCE_MAX);
     }
 }
 
@@ -261,30 +291,45 @@ mod tests {
         }
     }
 
-    #[test]
-    fn scrubbing_waits_for_all_else_but_not_for_ever() {
-        let state = |kinds: &[WorkKind], waited: Duration| {
-            let pool = DiskThreads::new("test".to_owned(), 4);
-            let mut state = pool.0.lock();
+    /// Counts the rounds, of 1,000, in which each kind runs. Jobs take one round and never run out.
+    fn shares<const N: usize>(kinds: [WorkKind; N]) -> [usize; N] {
+        let pool = DiskThreads::new("test".to_owned(), 4);
+        let (mut state, mut now, mut rounds) = (pool.0.lock(), Instant::now(), [0; KINDS]);
+        for _ in 0..1000 {
             for kind in kinds {
-                state.queues[*kind as usize].push_back(Box::new(|| ()));
+                state.queues[kind as usize].push_back(Box::new(|| ()));
             }
-            state.moved[SCRUB] = Instant::now().checked_sub(waited).unwrap();
-            state.turn = WorkKind::Background as usize; // so that its turn would be next
-            let order = std::iter::from_fn(|| state.next().map(|(kind, _)| kind));
-            order.collect::<Vec<_>>()
-        };
-        let (read, write) = (WorkKind::Read as usize, WorkKind::Write as usize);
-        let all = [
-            WorkKind::Scrub,
-            WorkKind::Scrub,
-            WorkKind::Write,
-            WorkKind::Read,
-        ];
-        // Scrubbing has one thread, and no job ends here.
-        assert_eq!(state(&all, Duration::ZERO), [read, write, SCRUB]);
-        assert_eq!(state(&all, SCRUB_PATIENCE), [SCRUB, read, write]);
-        assert_eq!(state(&[WorkKind::Scrub], Duration::ZERO), [SCRUB]);
+            let began = now;
+            now += Duration::from_millis(10);
+            for (kind, _) in std::iter::from_fn(|| state.next(began)).collect::<Vec<_>>() {
+                state.finish(kind, began, now);
+                rounds[kind] += 1;
+            }
+        }
+        kinds.map(|kind| rounds[kind as usize])
+    }
+
+    #[test]
+    fn repair_and_scrubbing_get_an_idle_disk_and_a_share_of_a_busy_one() {
+        use WorkKind::{Read, Repair, Scrub, Write};
+        assert_eq!(shares([Read, Write, Repair, Scrub]), [1000, 1000, 250, 50]);
+        assert_eq!(shares([Repair, Scrub]), [1000, 50]);
+        assert_eq!(shares([Scrub]), [1000]);
+    }
+
+    #[test]
+    fn repair_goes_on_beside_a_write_that_hangs() {
+        let pool = DiskThreads::new("test".to_owned(), 4);
+        pool.0.lock().patience[WorkKind::Repair as usize] = Duration::from_millis(50);
+        let (_release, gate) = mpsc::channel::<()>();
+        pool.submit(WorkKind::Write, move || {
+            let _ = gate.recv();
+        })
+        .unwrap();
+        let (done, finished) = mpsc::channel();
+        pool.submit(WorkKind::Repair, move || done.send(()).unwrap())
+            .unwrap();
+        assert_eq!(finished.recv_timeout(LONG), Ok(()));
     }
 
     #[test]

@@ -42,6 +42,7 @@ impl BlockService {
     /// Reads pages of a block.
     pub(crate) async fn read(
         &self,
+        peer: &Peer,
         wanted: PageRequest,
         deadline: Instant,
     ) -> Result<BlockResponse, BlockRefusal> {
@@ -51,7 +52,8 @@ impl BlockService {
             page,
             pages,
         } = wanted;
-        let share = self.share(service, pages, deadline).await?;
+        let work = WorkKind::Read.asked_by(peer.role);
+        let share = self.share(work, service, pages, deadline).await?;
         let answer = match self.read_cached(wanted)? {
             Some(read) => answer(read, share),
             None => {
@@ -64,7 +66,7 @@ impl BlockService {
                 };
                 let task = DiskTask {
                     service,
-                    work: WorkKind::Read,
+                    work,
                     deadline,
                     run,
                 };
@@ -91,7 +93,7 @@ impl BlockService {
             None => self.recorded_checksum(service, block, deadline).await?,
         };
         if recorded == checksum {
-            return self.read(wanted, deadline).await;
+            return self.read(peer, wanted, deadline).await;
         }
         let identity = peer.identity.as_ref();
         let name = identity.map_or("none", |identity| identity.name.as_str());
@@ -144,6 +146,7 @@ impl BlockService {
     /// Waits for memory for the pages.
     async fn share(
         &self,
+        work: WorkKind,
         service: BlockServiceId,
         pages: u32,
         deadline: Instant,
@@ -153,10 +156,15 @@ impl BlockService {
             return Err(BlockRefusal::BadRange);
         }
         let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
-        if served.pool.is_stuck(WorkKind::Read) {
+        if served.pool.is_stuck(work) {
             return Err(BlockRefusal::Overloaded);
         }
-        match timeout_at(deadline, self.reading.take(service, bytes)).await {
+        let budget = if work == WorkKind::Repair {
+            &self.repairing
+        } else {
+            &self.reading
+        };
+        match timeout_at(deadline, budget.take(service, bytes)).await {
             Ok(share) => Ok(share?),
             Err(_) => Err(BlockRefusal::Overloaded),
         }

@@ -12,7 +12,7 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
     AdmissionVerdict, BlockId, BlockServiceId, CallError, CallResult, Checksum, ClientIdentity,
-    MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
+    LOCATE_BLOCKS_MAX, MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
 };
 use eggs_rpc::{Answer, Bulk, Handler, Peer, Request};
 use eggs_trace::{OpenStep, TraceContext, name_request};
@@ -52,6 +52,8 @@ impl Default for ServiceLimits {
 pub struct BlockService {
     pub(crate) disks: ServedDisks,
     pub(crate) reading: MemoryBudget,
+    /// Reads for repair wait longer, so they must not hold the memory of clients.
+    pub(crate) repairing: MemoryBudget,
     pub(crate) pipes: PipePool,
     writing: MemoryBudget,
     pub(crate) metrics: BlockMetrics,
@@ -86,6 +88,7 @@ impl BlockService {
             reading: MemoryBudget::new(
                 limits.reading_bytes_max.max(PAYLOAD_BYTES_MAX as usize) as u64
             ),
+            repairing: MemoryBudget::new(PAYLOAD_BYTES_MAX.into()),
             pipes: PipePool::default(),
             writing: MemoryBudget::new(
                 limits.writing_bytes_max.max(PAYLOAD_BYTES_MAX as usize) as u64
@@ -126,28 +129,10 @@ impl BlockService {
         {
             return (kind, Err(BlockRefusal::Denied(identity.name.clone())));
         }
-        let result = match &message {
-            BlockRequest::Write { .. } => self.dispatch(peer, message, request).await,
-            BlockRequest::Read { .. }
-            | BlockRequest::ReadKnown { .. }
-            | BlockRequest::Erase { .. }
-            | BlockRequest::Check { .. }
-            | BlockRequest::List { .. }
-            | BlockRequest::Report { .. }
-            | BlockRequest::Damaged { .. }
-                if request.payload.is_empty() =>
-            {
-                self.dispatch(peer, message, request).await
-            }
-            BlockRequest::Read { .. }
-            | BlockRequest::ReadKnown { .. }
-            | BlockRequest::Erase { .. }
-            | BlockRequest::Check { .. }
-            | BlockRequest::List { .. }
-            | BlockRequest::Report { .. }
-            | BlockRequest::Damaged { .. } => Err(BlockRefusal::Malformed),
-        };
-        (kind, result)
+        if !request.payload.is_empty() && !matches!(message, BlockRequest::Write { .. }) {
+            return (kind, Err(BlockRefusal::Malformed));
+        }
+        (kind, self.dispatch(peer, message, request).await)
     }
 
     async fn dispatch(
@@ -170,7 +155,7 @@ impl BlockService {
                     expiry,
                     certificate,
                 };
-                self.write(order, payload, deadline).await
+                self.write(peer, order, payload, deadline).await
             }
             BlockRequest::Read {
                 service,
@@ -184,7 +169,7 @@ impl BlockService {
                     page,
                     pages,
                 };
-                self.read(wanted, deadline).await
+                self.read(peer, wanted, deadline).await
             }
             BlockRequest::ReadKnown {
                 service,
@@ -263,6 +248,9 @@ impl BlockService {
                 })
                 .await
             }
+            BlockRequest::Locate { service, blocks } => {
+                self.locate(peer, service, blocks, deadline).await
+            }
             BlockRequest::Report {
                 service,
                 block,
@@ -284,8 +272,38 @@ impl BlockService {
         }
     }
 
+    async fn locate(
+        &self,
+        peer: &Peer,
+        service: BlockServiceId,
+        blocks: Vec<BlockId>,
+        deadline: Instant,
+    ) -> Result<BlockResponse, BlockRefusal> {
+        if peer.role != PeerRole::Server {
+            return Err(BlockRefusal::Forbidden);
+        }
+        if blocks.len() > LOCATE_BLOCKS_MAX {
+            return Err(BlockRefusal::Malformed);
+        }
+        let run = move |disk: &Disk| {
+            let positions = blocks
+                .iter()
+                .map(|block| disk.position(*block).unwrap_or(0))
+                .collect();
+            Ok((BlockReply::Positions { positions }, Bulk::default()))
+        };
+        self.run(DiskTask {
+            service,
+            work: WorkKind::Scrub,
+            deadline,
+            run,
+        })
+        .await
+    }
+
     async fn write(
         &self,
+        peer: &Peer,
         order: WriteOrder,
         payload: Bytes,
         deadline: Instant,
@@ -303,7 +321,7 @@ impl BlockService {
         let answer = self
             .run(DiskTask {
                 service,
-                work: WorkKind::Write,
+                work: WorkKind::Write.asked_by(peer.role),
                 deadline,
                 run,
             })
@@ -407,7 +425,7 @@ const fn timed(work: WorkKind) -> Option<TimedOperation> {
     match work {
         WorkKind::Read => Some(TimedOperation::Read),
         WorkKind::Write => Some(TimedOperation::Write),
-        WorkKind::Background | WorkKind::Scrub => None,
+        WorkKind::Background | WorkKind::Repair | WorkKind::Scrub => None,
     }
 }
 
@@ -418,6 +436,7 @@ const fn kind(message: &BlockRequest) -> &'static str {
         BlockRequest::Erase { .. } => "erase",
         BlockRequest::Check { .. } => "check",
         BlockRequest::List { .. } => "list",
+        BlockRequest::Locate { .. } => "locate",
         BlockRequest::Report { .. } => "report",
         BlockRequest::Damaged { .. } => "damaged",
     }

@@ -1,7 +1,10 @@
 //! Verifies a block on the disk: every page, the whole content, and the footer.
 
+use std::os::unix::fs::MetadataExt as _;
+
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, Checksum, PAGE_BYTES};
+use fiemap::Fiemap;
 use xxhash_rust::xxh64::Xxh64;
 
 use crate::access::BlockFile;
@@ -32,6 +35,18 @@ impl Disk {
             }
             StoreError::Io { .. } | StoreError::Refused(_) | StoreError::Fenced => error,
         })
+    }
+
+    /// Returns the byte at which a block begins on the device ([FIEMAP]), or else its inode number.
+    /// Checks in this order need short seeks. Returns `None` if the block cannot be opened.
+    ///
+    /// [FIEMAP]: https://docs.kernel.org/filesystems/fiemap.html
+    pub fn position(&self, block: BlockId) -> Option<u64> {
+        let file = self.open_block_by_name(block).ok()?.file;
+        match Fiemap::new(&file).next() {
+            Some(Ok(first)) => Some(first.fe_physical),
+            Some(Err(_)) | None => Some(file.metadata().ok()?.ino()),
+        }
     }
 
     fn check_file(&self, block: BlockId) -> Result<BlockSummary, StoreError> {

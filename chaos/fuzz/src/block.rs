@@ -24,6 +24,7 @@ pub fn block(bytes: &[u8]) {
             | BlockRequest::ReadKnown { .. }
             | BlockRequest::Check { .. }
             | BlockRequest::List { .. }
+            | BlockRequest::Locate { .. }
             | BlockRequest::Report { .. }
             | BlockRequest::Damaged { .. },
         )

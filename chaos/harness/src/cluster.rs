@@ -207,12 +207,12 @@ impl TestCluster {
 
     /// Runs `eggscli` with the cluster secret and these words. Returns its output if it succeeds.
     pub fn operate(&self, words: &str) -> Result<String> {
-        let secret = format!(
-            "--cluster-secret-file={}",
-            self.dir().join("secret/cluster").display()
+        let mut command = self.program("eggscli");
+        command.args(words.split(' ')).env(
+            "EGGS_CLUSTER_SECRET_FILE",
+            self.dir().join("secret/cluster"),
         );
-        let args: Vec<&str> = words.split(' ').chain([secret.as_str()]).collect();
-        self.cli(&args)?.ok()
+        run(&mut command, COMMAND)?.ok()
     }
 
     /// Makes the directory `/NAME` and an identity of that name for it. Returns how to connect.

@@ -14,6 +14,7 @@ pub mod check;
 mod cleanup_guard;
 mod close;
 mod cluster;
+mod collector;
 mod content;
 mod file_set;
 pub mod history;
@@ -39,6 +40,7 @@ pub use chaos::{
 pub use cleanup_guard::CleanupGuard;
 pub use close::close;
 pub use cluster::{ClusterOptions, TestCluster};
+pub use collector::ImpatientCollector;
 pub use content::SeededContent;
 pub use file_set::{check_files, write_files};
 pub use http::{get, get_json};

@@ -24,7 +24,7 @@ pub(crate) async fn collect_for_ever(client: Client) {
     let cluster = Simulated(client);
     loop {
         let began_us = cluster.0.sim.now_us();
-        let PassResult { stats, facts } = eggs_gc::pass(&cluster, &mut memory).await;
+        let PassResult { stats, facts, .. } = eggs_gc::pass(&cluster, &mut memory).await;
         let took = Duration::from_micros(cluster.0.sim.now_us() - began_us);
         let pause = pace.pause(&PassFacts { took, ..facts });
         cluster.0.sim.with(|world| {

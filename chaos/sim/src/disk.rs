@@ -91,6 +91,7 @@ impl Disk {
             BlockRequest::Read { .. }
             | BlockRequest::ReadKnown { .. }
             | BlockRequest::List { .. }
+            | BlockRequest::Locate { .. }
             | BlockRequest::Report { .. }
             | BlockRequest::Damaged { .. } => Err(BlockRefusal::Forbidden),
         }

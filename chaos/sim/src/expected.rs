@@ -404,10 +404,16 @@ pub const UNREACHABLE_REFUSALS: &[(&str, &str)] = &[
 ];
 
 /// Changes that no simulation makes, with reasons.
-pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[(
-    "Repair",
-    "nothing is ever damaged: fsck has tests of its own",
-)];
+pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
+    (
+        "Repair",
+        "nothing is ever damaged: fsck has tests of its own",
+    ),
+    (
+        "AssignToHdd",
+        "all disks are flash: a process test moves files",
+    ),
+];
 
 #[cfg(test)]
 mod tests {

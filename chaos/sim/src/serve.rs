@@ -459,6 +459,7 @@ impl World {
             | BlockRequest::ReadKnown { service, .. }
             | BlockRequest::Check { service, .. }
             | BlockRequest::List { service, .. }
+            | BlockRequest::Locate { service, .. }
             | BlockRequest::Report { service, .. }
             | BlockRequest::Damaged { service } => *service,
         };

@@ -13,7 +13,7 @@ use eggs_proto::{BlockServiceId, InodeKind, NodeId, ServiceState};
 use glob::Pattern;
 
 use crate::format::disk::{parse_service, parse_state};
-use crate::format::policy::{ExtentRows, PolicyName, parse_keep, parse_rows};
+use crate::format::policy::{ExtentRows, PolicyName, parse_age, parse_keep, parse_rows};
 use crate::format::size::{parse_count, parse_size};
 use crate::format::time::{PointInTime, parse_when};
 use crate::meta::MetaVerb;
@@ -729,6 +729,12 @@ pub enum PolicyValue {
         #[arg(value_parser = parse_size)]
         flash_max: u64,
     },
+    /// When files move from flash to hard disks.
+    Hdd {
+        /// How long after their creation, as in 12h, 30d; `never`.
+        #[arg(long, value_name = "AGE", value_parser = parse_age)]
+        after: RetentionTime,
+    },
     /// Data bytes of one stripe.
     Stripe {
         /// As in 1M.
@@ -743,6 +749,6 @@ pub enum PolicyValue {
     },
 }
 
-/// How long old versions are kept, in milliseconds; `None` for ever.
+/// How long files are kept, in milliseconds; `None` for ever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetentionTime(pub Option<u64>);

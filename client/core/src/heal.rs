@@ -18,6 +18,7 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::health::ServiceFault;
 use crate::raw::shard::unexpected;
+use crate::read::RebuildSource;
 use crate::write::write_block;
 
 pub use extent_healing::{ExtentHealing, HealAction, HealEvent, Healed};
@@ -38,10 +39,13 @@ impl Client {
         extent: &Extent,
         indexes: &[u8],
     ) -> Result<Healed, ClientError> {
-        self.move_blocks(file, extent, indexes, &[]).await
+        self.replace_blocks(file, extent, indexes, &[], RebuildSource::Drained)
+            .await
     }
 
-    /// Like [`Client::heal_extent`], but places no block on the services in `avoid`. Of a long list,
+    /// Like [`Client::heal_extent`], for intact blocks: it copies them instead of decoding them.
+    ///
+    /// Places no block on the services in `avoid`. Of a long list,
     /// only the first ones count: see [`EXCLUDE_MAX`].
     pub async fn move_blocks(
         &self,
@@ -49,6 +53,18 @@ impl Client {
         extent: &Extent,
         indexes: &[u8],
         avoid: &[BlockServiceId],
+    ) -> Result<Healed, ClientError> {
+        self.replace_blocks(file, extent, indexes, avoid, RebuildSource::Original)
+            .await
+    }
+
+    async fn replace_blocks(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+        avoid: &[BlockServiceId],
+        source: RebuildSource,
     ) -> Result<Healed, ClientError> {
         let shard = file.shard();
         let mut exclude = self.inner.service_health.avoided().failed;
@@ -63,7 +79,7 @@ impl Client {
                 HealAction::Change(change) => {
                     HealEvent::Changed(self.shard_change(shard, change).await?)
                 }
-                HealAction::Write(placed) => match self.make(file, extent, &placed).await {
+                HealAction::Write(placed) => match self.make(file, extent, &placed, source).await {
                     Ok(proofs) => HealEvent::Written(proofs),
                     Err(error) => {
                         failure = Some(error);
@@ -86,9 +102,10 @@ impl Client {
         file: InodeId,
         extent: &Extent,
         placed: &[PlacedBlock],
+        source: RebuildSource,
     ) -> Result<Vec<Option<MacTag>>, ClientError> {
         let indexes: Vec<u8> = placed.iter().map(|place| place.index).collect();
-        let rebuilt = self.rebuild_blocks(file, extent, &indexes).await?;
+        let rebuilt = self.rebuild_from(file, extent, &indexes, source).await?;
         let writes = placed.iter().map(|place| {
             let of_place = rebuilt.iter().find(|block| block.index == place.index);
             let bytes = of_place.map(|block| block.bytes.clone());

@@ -59,7 +59,7 @@ pub struct Attributes {
     pub mtime: FileTime,
     /// Last change of attributes or content.
     pub ctime: FileTime,
-    /// Last access. Reading does not always update it, see `docs/use/semantics.md`.
+    /// Last access. Reading does not always update it, see `docs/use/mount.md`.
     pub atime: FileTime,
     /// When the inode was made.
     pub created: FileTime,

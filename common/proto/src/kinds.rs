@@ -49,7 +49,7 @@ kinds! {
 
 kinds! {
     BlockRequest:
-    Write Read Erase Check List Report Damaged ReadKnown
+    Write Read Erase Check List Report Damaged ReadKnown Locate
 }
 
 impl ShardRequest {

@@ -69,8 +69,8 @@ pub use messages::{
 pub use most_free::MostFree;
 pub use name::{BadName, Name, NameHash};
 pub use policy::{
-    BadPolicy, ClassPolicy, ExtentPlan, ExtentPolicy, ExtentRow, InlinePolicy, Policy, PolicyKind,
-    PolicySet, SnapshotPolicy, StripePolicy,
+    AgePolicy, BadPolicy, ClassPolicy, ExtentPlan, ExtentPolicy, ExtentRow, InlinePolicy, Policy,
+    PolicyKind, PolicySet, SnapshotPolicy, StripePolicy,
 };
 pub use quota::{QUOTAS_MAX, Quota, QuotaCharge, QuotaLimits, QuotaUse};
 pub use refusal::{

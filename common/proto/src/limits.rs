@@ -50,6 +50,8 @@ pub const BATCH_BYTES_MAX: usize = 4 << 20;
 /// Most blocks of an extent that are healed at once: all of them are copies in the layout of their
 /// transient file.
 pub const HEAL_BLOCKS_MAX: usize = 1 + PARITY_BLOCKS_MAX;
+/// Most blocks in one request for their positions. Each one may cost a seek.
+pub const LOCATE_BLOCKS_MAX: usize = 16;
 /// Most services named in an exclusion list.
 pub const EXCLUDE_MAX: usize = 256;
 /// Most extents certified in one request.

@@ -52,6 +52,13 @@ pub struct InlinePolicy {
     pub inline_bytes_max: u32,
 }
 
+/// When the collector moves files from flash to HDD.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AgePolicy {
+    /// Milliseconds after the creation of a file; `None` for never.
+    pub hdd_after_ms: Option<u64>,
+}
+
 /// The kinds of policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PolicyKind {
@@ -65,6 +72,8 @@ pub enum PolicyKind {
     Stripe,
     /// [`InlinePolicy`]
     Inline,
+    /// [`AgePolicy`]
+    Age,
 }
 
 /// One policy.
@@ -80,6 +89,8 @@ pub enum Policy {
     Stripe(StripePolicy),
     /// Inline limit.
     Inline(InlinePolicy),
+    /// Class by age.
+    Age(AgePolicy),
 }
 
 /// Why a policy was refused.
@@ -105,13 +116,14 @@ impl Policy {
             Self::Class(_) => PolicyKind::Class,
             Self::Stripe(_) => PolicyKind::Stripe,
             Self::Inline(_) => PolicyKind::Inline,
+            Self::Age(_) => PolicyKind::Age,
         }
     }
 
     /// Checks the policy against all limits.
     pub fn validate(&self) -> Result<(), BadPolicy> {
         match self {
-            Self::Snapshot(_) | Self::Class(_) => Ok(()),
+            Self::Snapshot(_) | Self::Class(_) | Self::Age(_) => Ok(()),
             Self::Extent(policy) => policy.validate(),
             Self::Stripe(policy) => within(u64::from(policy.stripe_bytes), 4096, EXTENT_BYTES_MAX),
             Self::Inline(policy) => within(
@@ -165,6 +177,8 @@ pub struct PolicySet {
     pub stripe: StripePolicy,
     /// Inline limit.
     pub inline: InlinePolicy,
+    /// Class by age.
+    pub age: AgePolicy,
 }
 
 /// How to store an extent.
@@ -205,11 +219,24 @@ impl Default for PolicySet {
             inline: InlinePolicy {
                 inline_bytes_max: 4096,
             },
+            age: AgePolicy { hdd_after_ms: None },
         }
     }
 }
 
 impl PolicySet {
+    /// One policy of each kind.
+    pub fn all(&self) -> [Policy; 6] {
+        [
+            Policy::Snapshot(self.snapshot),
+            Policy::Extent(self.extent.clone()),
+            Policy::Class(self.class),
+            Policy::Stripe(self.stripe),
+            Policy::Inline(self.inline),
+            Policy::Age(self.age),
+        ]
+    }
+
     /// Overrides one kind.
     pub fn set(&mut self, policy: Policy) {
         match policy {
@@ -218,6 +245,7 @@ impl PolicySet {
             Policy::Class(policy) => self.class = policy,
             Policy::Stripe(policy) => self.stripe = policy,
             Policy::Inline(policy) => self.inline = policy,
+            Policy::Age(policy) => self.age = policy,
         }
     }
 

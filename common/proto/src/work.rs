@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum WorkKind {
     /// Rebuilds the blocks of lost and drained disks, and damaged blocks that readers report.
     Repair,
-    /// Moves blocks from full disks to emptier ones.
+    /// Moves blocks from full disks to emptier ones, and old files to HDD.
     Balance,
     /// Verifies all blocks.
     Scrub,

@@ -24,7 +24,7 @@ const EXTENT_BYTES: u64 = 20 << 20;
 /// Files have 200 MiB. All extents of a file are on the same disks.
 const FILE_EXTENTS: u64 = 10;
 /// The client reads blocks in such steps.
-const STEP_BYTES: u64 = 1 << 20;
+const STEP_BYTES: u64 = 4 << 20;
 /// Assumed: a seek, the rate of a hard disk, and a request to a shard.
 const SEEK_US: u64 = 8000;
 const DISK_BYTES_PER_US: u64 = 200;
@@ -35,6 +35,8 @@ const CPU_BYTES_PER_US: u64 = 2100;
 /// Readers fetch 100 KiB from each disk 20 times a second, which keeps it 17 % busy.
 const READS_PER_SECOND: f64 = 20.0;
 const READ_BYTES: u64 = 100 << 10;
+/// As in `blob/server/src/disk_threads.rs`: repair gives way for so many of its own jobs at most.
+const PATIENCE_FACTOR: u64 = 3;
 /// The first disks of the first two hosts.
 const DEAD: [u64; 2] = [0, 1];
 
@@ -127,15 +129,25 @@ impl ModelCluster {
         }
     }
 
+    /// Runs a job of repair as soon as no reader waits, and returns when it ends.
+    fn serve_repair(&self, disk: u64, micros: u64) -> u64 {
+        let (queue, arrival) = &self.disks[disk as usize];
+        let now = self.clock.now();
+        self.serve_readers(disk, now);
+        let due = queue.serve(now, 0) + PATIENCE_FACTOR * micros;
+        loop {
+            let start = queue.serve(now, 0).min(due);
+            if arrival.get() >= start {
+                return queue.serve(now, micros);
+            }
+            self.serve_readers(disk, start);
+        }
+    }
+
     /// Reads or writes on all these disks at once.
     async fn transfer(&self, disks: impl Iterator<Item = u64>, bytes: u64) {
         let now = self.clock.now();
-        let ends = disks.map(|disk| {
-            self.serve_readers(disk, now);
-            self.disks[disk as usize]
-                .0
-                .serve(now, SEEK_US + bytes / DISK_BYTES_PER_US)
-        });
+        let ends = disks.map(|disk| self.serve_repair(disk, SEEK_US + bytes / DISK_BYTES_PER_US));
         self.clock.until(ends.max().unwrap_or(now)).await;
     }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, ClusterMap, Extent, ExtentBlock, ExtentBody, FailureDomainId,
-    HEAL_BLOCKS_MAX, ServiceState,
+    BlockServiceId, BlockServiceInfo, ClusterMap, Extent, ExtentBlock, ExtentBody, ExtentLayout,
+    FailureDomainId, HEAL_BLOCKS_MAX, ServiceState, StorageClass,
 };
 
 /// Silent disks are abandoned only if they are at most one in this many. If more are silent, the
@@ -132,6 +132,25 @@ pub fn blocks_of(extent: &Extent) -> &[ExtentBlock] {
     }
 }
 
+/// Each failure domain in which a disk of this class can take a block.
+pub(super) fn free_domains(
+    map: &ClusterMap,
+    class: StorageClass,
+    layout: &ExtentLayout,
+) -> impl Iterator<Item = FailureDomainId> {
+    let takes = move |info: &&BlockServiceInfo| {
+        info.class == class
+            && info.state.takes_writes()
+            && info.available_bytes >= layout.block_bytes()
+    };
+    let mut seen = BTreeSet::new();
+    map.services
+        .iter()
+        .filter(takes)
+        .map(|info| info.domain)
+        .filter(move |domain| seen.insert(*domain))
+}
+
 /// The lost blocks to heal at once: those with space elsewhere, within the limits of a batch. The
 /// shard decides in the end. This check only avoids requests that it would refuse.
 pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
@@ -149,19 +168,10 @@ pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
     let occupied: BTreeSet<FailureDomainId> = kept
         .filter_map(|(_, block)| Some(map.service(block.whereabouts())?.domain))
         .collect();
-    let takes = |info: &&BlockServiceInfo| {
-        info.class == *class
-            && info.state.takes_writes()
-            && info.available_bytes >= layout.block_bytes()
-            && !occupied.contains(&info.domain)
-    };
-    let mut free = BTreeSet::new();
-    for info in map.services.iter().filter(takes) {
-        free.insert(info.domain);
-        if free.len() == 2 * HEAL_BLOCKS_MAX {
-            break; // enough for any batch, and a large cluster has a million disks
-        }
-    }
+    let free: BTreeSet<_> = free_domains(map, *class, layout)
+        .filter(|domain| !occupied.contains(domain))
+        .take(2 * HEAL_BLOCKS_MAX) // enough for any batch, and a large cluster has a million disks
+        .collect();
     let in_memory = BATCH_BYTES_MAX / layout.block_bytes().max(1);
     let in_memory = usize::try_from(in_memory).unwrap_or(usize::MAX).max(1);
     let most = free.len().min(in_memory).min(HEAL_BLOCKS_MAX);

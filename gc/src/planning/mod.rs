@@ -1,5 +1,6 @@
 //! Decides what to collect and heal, and when. Pure: no clock, no network.
 
+mod ageing;
 mod balancing;
 mod healing;
 mod progress;
@@ -9,6 +10,7 @@ mod sharing;
 mod snapshots;
 mod visit;
 
+pub use ageing::AgeingStep;
 pub use balancing::BalancePlan;
 pub use healing::{HealTraffic, LostServices, abandoned, blocks_of, next_batch};
 pub use progress::{ProgressHistory, WorkSample};

@@ -10,10 +10,13 @@
 
 use std::ops::Range;
 
-use eggs_proto::{Checksum, ClusterMap, InodeId, NodeId, ProcessRole, ShardId};
+use eggs_proto::{Checksum, ClusterMap, InodeId, NodeId, ProcessRole, SHARD_COUNT, ShardId};
 
 /// A collector has stopped if the registry has not heard from it for so many milliseconds.
 const SILENT_MS_MAX: u64 = 15_000;
+
+/// So many collectors share the repair of one shard. Each of them reads its lists.
+const SLICES: u64 = 16;
 
 /// Returns true if this collector works on a shard.
 pub fn is_shard_of(map: &ClusterMap, collector: NodeId, shard: ShardId) -> bool {
@@ -34,14 +37,16 @@ fn running(map: &ClusterMap) -> impl Iterator<Item = NodeId> {
 /// The files whose lost blocks one collector rebuilds.
 ///
 /// Repair ends with its slowest collector, and whole shards divide unevenly: of 100 collectors, one
-/// gets about three times the average. So all files are ordered by shard and hash, and each
+/// gets about three times the average. And one directory, so one shard, may have most files.
+///
+/// So a hash cuts each shard into slices. All files are ordered by slice, shard and hash, and each
 /// collector takes an equal range. It lists only the shards of that range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RepairShare(Range<u64>);
 
 impl RepairShare {
     /// All files.
-    pub const ALL: Self = Self(0..256 << 32);
+    pub const ALL: Self = Self(0..SLICES << 40);
 
     /// The share of a collector among those that run.
     pub fn of(map: &ClusterMap, collector: NodeId) -> Self {
@@ -58,13 +63,16 @@ impl RepairShare {
 
     /// The shards with files of this share.
     pub fn shards(&self) -> impl Iterator<Item = ShardId> + use<> {
-        (self.0.start >> 32..self.0.end.div_ceil(1 << 32)).map(|shard| ShardId(shard as u8))
+        (self.0.start >> 32..self.0.end.div_ceil(1 << 32))
+            .take(SHARD_COUNT)
+            .map(|shard| ShardId(shard as u8))
     }
 
     /// Returns true if the file belongs to this share.
     pub fn contains(&self, file: InodeId) -> bool {
-        let hash = Checksum::of_block(&file.get().to_be_bytes()).0 >> 32;
-        self.0.contains(&(u64::from(file.shard().0) << 32 | hash))
+        let hash = Checksum::of_block(&file.get().to_be_bytes()).0;
+        self.0
+            .contains(&((hash % SLICES) << 40 | u64::from(file.shard().0) << 32 | hash >> 32))
     }
 }
 
@@ -116,11 +124,20 @@ mod tests {
                     .shards()
                     .flat_map(|shard| files[usize::from(shard.0)..].iter().step_by(256));
                 let mine: Vec<_> = listed.filter(|file| share.contains(**file)).collect();
-                assert!(mine.len() * (count as usize) < files.len() * 12 / 10);
+                assert!(mine.len() * (count as usize) < files.len() * 5 / 4);
                 all.extend(mine);
             }
             all.sort();
             assert!(all.into_iter().eq(&files), "{count} collectors");
+        }
+    }
+
+    #[test]
+    fn collectors_share_the_files_of_one_directory() {
+        for index in 0..4 {
+            let share = RepairShare::of(&map_of(4), NodeId::new(ProcessRole::Gc, index));
+            let files = (0..1000).map(|at| InodeId::new(InodeKind::File, ShardId(7), at));
+            assert!((200..300).contains(&files.filter(|file| share.contains(*file)).count()));
         }
     }
 

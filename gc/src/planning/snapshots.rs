@@ -50,7 +50,11 @@ pub struct SnapshotPlan {
 pub fn own_snapshot_policy(info: &DirectoryInfo) -> Option<SnapshotPolicy> {
     info.policies.iter().find_map(|policy| match policy {
         Policy::Snapshot(policy) => Some(*policy),
-        Policy::Extent(_) | Policy::Class(_) | Policy::Stripe(_) | Policy::Inline(_) => None,
+        Policy::Extent(_)
+        | Policy::Class(_)
+        | Policy::Stripe(_)
+        | Policy::Inline(_)
+        | Policy::Age(_) => None,
     })
 }
 

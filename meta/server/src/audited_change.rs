@@ -97,6 +97,7 @@ impl AuditedChange {
             | C::AddReference(_)
             | C::DropReference(_)
             | C::ReportReferences(_)
+            | C::AssignToHdd(_)
             | C::SettleReferences(_) => None,
         }
     }

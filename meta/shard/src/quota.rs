@@ -113,6 +113,7 @@ pub fn quota_charge(
         | C::AddReference(_)
         | C::DropReference(_)
         | C::ReportReferences(_)
+        | C::AssignToHdd(_)
         | C::SettleReferences(_) => return Ok(None),
     };
     let charge = QuotaCharge {

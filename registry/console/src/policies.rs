@@ -79,14 +79,7 @@ async fn effective(console: &Console, path: &str) -> Result<Json<Vec<EffectivePo
     }
     let set = client.policies(dir).await?;
     let origins = client.policy_origins(dir).await?;
-    let all = [
-        Policy::Snapshot(set.snapshot),
-        Policy::Extent(set.extent.clone()),
-        Policy::Class(set.class),
-        Policy::Stripe(set.stripe),
-        Policy::Inline(set.inline),
-    ];
-    let effective = all.into_iter().map(|policy| EffectivePolicy {
+    let effective = set.all().into_iter().map(|policy| EffectivePolicy {
         origin: origin(origins.get(&policy.kind()), dir),
         policy,
     });

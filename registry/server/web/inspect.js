@@ -87,11 +87,12 @@ function versions(path, all, done) {
   return table("Versions", ["Created", "Replaced or deleted", "Size", ""], all.map(row));
 }
 
-function describe({ Snapshot, Extent, Class, Stripe, Inline }) {
+function describe({ Snapshot, Extent, Class, Stripe, Inline, Age }) {
   const span = (ms) => KEEP.find(([, value]) => value === ms)?.[0] ?? `${+(ms / DAY_MS).toFixed(2)} days`;
   if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}`];
   if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${limit(row.extent_bytes_max)}`).join(", ")];
   if (Class) return ["Disks", `flash up to ${limit(Class.flash_bytes_max)}, then hard disks`];
+  if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${+(Age.hdd_after_ms / DAY_MS).toFixed(2)} days`];
   if (Stripe) return ["Stripe", limit(Stripe.stripe_bytes)];
   return ["In the metadata", `files up to ${limit(Inline.inline_bytes_max)}`];
 }

@@ -57,6 +57,10 @@ async fn a_guessed_block_id_gives_nothing() {
             limit,
         },
         BlockRequest::Damaged { service },
+        BlockRequest::Locate {
+            service,
+            blocks: Vec::new(),
+        },
         read_known(&f, Checksum(checksum.0 ^ 1)),
         read_known(&f, Checksum(0)),
     ] {

@@ -130,7 +130,7 @@ fn reached_applications(plan: &ChaosPlan, counts: &CallCounts) -> Option<String>
     let bad = counts.unknown.load(Ordering::Relaxed) + counts.failed.load(Ordering::Relaxed);
     let quiet = matches!(
         plan.nemesis.as_str(),
-        "none" | "roll" | "members" | "rot" | "domains" | "still"
+        "none" | "roll" | "members" | "rot" | "domains" | "drain" | "still"
     );
     (quiet && bad > 0).then(|| format!("{bad} errors reached clients, who should notice nothing"))
 }

@@ -7,6 +7,7 @@ mod clients;
 mod context;
 mod cut;
 mod domains;
+mod drain;
 mod filled;
 mod hunt;
 mod kill;
@@ -43,6 +44,7 @@ enum NemesisKind {
     Replace,
     Members,
     Domains,
+    Drain,
     Still,
     Filled,
     Clients,
@@ -74,7 +76,7 @@ const ALL: [NemesisKind; 17] = [
 ];
 
 /// Names for `--nemesis`, with descriptions.
-pub const NEMESES: [(&str, &str); 22] = [
+pub const NEMESES: [(&str, &str); 23] = [
     ("none", "nothing is broken"),
     ("kill", "processes are killed, alone and several at once"),
     ("pause", "processes are stopped and go on later"),
@@ -112,6 +114,10 @@ pub const NEMESES: [(&str, &str); 22] = [
         "domains",
         "up to four failure domains at once are down, paused, full or rotten",
     ),
+    (
+        "drain",
+        "one host is drained and another one is lost and rebuilt, while the collector is killed",
+    ),
     ("still", "one process of block services is paused"),
     (
         "filled",
@@ -129,7 +135,10 @@ pub const NEMESES: [(&str, &str); 22] = [
         "packets",
         "packets between processes get lost or arrive twice; needs root",
     ),
-    ("all", "all but domains, filled and packets, two at a time"),
+    (
+        "all",
+        "all but domains, drain, filled and packets, two at a time",
+    ),
 ];
 
 /// Kinds of faults, and how many may happen at once.
@@ -158,6 +167,7 @@ impl Nemesis {
             "replace" => (vec![NemesisKind::Replace], 1),
             "members" => (vec![NemesisKind::Members], 1),
             "domains" => (vec![NemesisKind::Domains], 1),
+            "drain" => (vec![NemesisKind::Drain], 1),
             "still" => (vec![NemesisKind::Still], 1),
             "filled" => (vec![NemesisKind::Filled], 1),
             "clients" => (vec![NemesisKind::Clients], 1),
@@ -205,6 +215,7 @@ impl Nemesis {
                 NemesisKind::Replace => members::replace(context, &mut random).await?,
                 NemesisKind::Members => members::change(context, &mut random).await?,
                 NemesisKind::Domains => domains::run(context, &mut random).await?,
+                NemesisKind::Drain => drain::run(context, &mut random).await?,
                 NemesisKind::Still => domains::still(context, &mut random).await?,
                 NemesisKind::Filled => filled::run(context, &mut random).await?,
                 NemesisKind::Clients => clients::run(context, &mut random).await?,

@@ -1,13 +1,17 @@
 //! Files of up to 6 MB in blocks. Clients read them in pieces, beginning anywhere.
 //!
 //! Each file is a register. So the checker compares each byte, and the order of events.
+//!
+//! In the workload `versions`, clients also create files by restoring deleted ones.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::Result;
 use eggs_client::ClientError;
 use eggs_proto::InodeId;
-use eggs_proto::shard::Replace;
+use eggs_proto::shard::{Replace, Snapshot};
+use parking_lot::Mutex;
 
 use super::rotation::ObjectRotation;
 use super::worker::name;
@@ -20,6 +24,8 @@ const FILES: u64 = 8;
 const USES_MAX: u64 = 120;
 /// Registers from this number on belong to this workload.
 const FIRST: u64 = 1 << 40;
+/// So many deleted files of each directory wait, so that faults meet them.
+const DELETED_MIN: usize = 4;
 /// Sizes of reads.
 const PIECES: [usize; 3] = [200_000, 1 << 20, 8 << 20];
 
@@ -28,6 +34,8 @@ pub(super) struct FileWorkload {
     keys: ObjectRotation<u64>,
     next_key: AtomicU64,
     next_value: AtomicU64,
+    /// Deleted files of each directory, with their values.
+    deleted: Mutex<[VecDeque<(u64, Snapshot)>; DIRECTORIES as usize]>,
 }
 
 /// The order in which a client reads a file.
@@ -50,6 +58,7 @@ impl FileWorkload {
             keys: ObjectRotation::new((FIRST..FIRST + FILES).collect(), USES_MAX),
             next_key: AtomicU64::new(FIRST + FILES),
             next_value: AtomicU64::new(value::LARGE),
+            deleted: Mutex::default(),
         })
     }
 
@@ -95,6 +104,49 @@ impl FileWorkload {
                 worker.ask(ClientOperation::Read { key }, read).await;
             }
         }
+    }
+
+    /// Like [`FileWorkload::step`], but sometimes deletes a new file, or restores an earlier one.
+    pub async fn step_with_versions(&self, worker: &mut WorkloadWorker) {
+        if worker.random.percent(75) {
+            return self.step(worker).await;
+        }
+        let Some(key) = worker.random.pick(&self.keys.all()).map(|used| used.object) else {
+            return;
+        };
+        let (dir, at) = (self.dir(key), (key % DIRECTORIES) as usize);
+        let oldest = {
+            let waiting = &mut self.deleted.lock()[at];
+            (waiting.len() > DELETED_MIN)
+                .then(|| waiting.pop_front())
+                .flatten()
+        };
+        if let Some((value, version)) = oldest {
+            let name = name(file(key));
+            let restored = worker.client.undelete(dir, &version, &name, Replace::Files);
+            let restore = async { restored.await.map(|()| CallAnswer::Done) };
+            worker
+                .ask(ClientOperation::Replace { key, value }, restore)
+                .await;
+        } else if let Ok(deleted) = self.write_and_delete(worker, dir).await {
+            self.deleted.lock()[at].extend(deleted);
+        }
+    }
+
+    async fn write_and_delete(
+        &self,
+        worker: &WorkloadWorker,
+        dir: InodeId,
+    ) -> Result<Option<(u64, Snapshot)>, ClientError> {
+        let value = self.next_value.fetch_add(1, Ordering::Relaxed);
+        let file = format!("deleted-{value}");
+        worker
+            .write(dir, file.clone(), &value::encode(value), Replace::Never)
+            .await?;
+        let name = name(file);
+        worker.client.unlink(dir, &name, None).await?;
+        let version = worker.client.history(dir, &name).await?.pop();
+        Ok(version.map(|version| (value, version)))
     }
 
     pub async fn finish(&self, worker: &mut WorkloadWorker) {

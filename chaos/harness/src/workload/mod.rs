@@ -28,7 +28,7 @@ use trees::TreeWorkload;
 pub use worker::WorkloadWorker;
 
 /// Names for `--workload`, with descriptions.
-pub const WORKLOADS: [(&str, &str); 8] = [
+pub const WORKLOADS: [(&str, &str); 9] = [
     (
         "registers",
         "files created, replaced, renamed over, deleted and read",
@@ -50,11 +50,12 @@ pub const WORKLOADS: [(&str, &str); 8] = [
         "files",
         "files of up to 6 MB in blocks, written, read in pieces, deleted",
     ),
+    ("versions", "the same, and deleted files are restored"),
     (
         "doors",
         "registers through library, object_store, mount, S3, and Python if EGGS_PYTHON is set",
     ),
-    ("all", "all of these at once, but files and doors"),
+    ("all", "all of these at once, but files, versions and doors"),
 ];
 
 /// A running workload.
@@ -69,6 +70,7 @@ enum WorkloadPart {
     Counters(CounterWorkload),
     Trees(TreeWorkload),
     Files(FileWorkload),
+    Versions(FileWorkload),
     Doors(DoorWorkload),
 }
 
@@ -92,6 +94,7 @@ impl Workload {
                 "counters" => WorkloadPart::Counters(CounterWorkload::prepare(worker).await?),
                 "trees" => WorkloadPart::Trees(TreeWorkload::prepare(worker).await?),
                 "files" => WorkloadPart::Files(FileWorkload::prepare(worker).await?),
+                "versions" => WorkloadPart::Versions(FileWorkload::prepare(worker).await?),
                 "doors" => WorkloadPart::Doors(DoorWorkload::prepare(cluster, worker).await?),
                 _unknown => return Ok(None),
             });
@@ -114,6 +117,7 @@ impl Workload {
             WorkloadPart::Counters(counters) => counters.step(worker).await,
             WorkloadPart::Trees(trees) => trees.step(worker).await,
             WorkloadPart::Files(files) => files.step(worker).await,
+            WorkloadPart::Versions(files) => files.step_with_versions(worker).await,
             WorkloadPart::Doors(doors) => doors.step(worker).await,
         }
     }
@@ -127,7 +131,9 @@ impl Workload {
                 WorkloadPart::Tokens(tokens) => tokens.finish(worker).await,
                 WorkloadPart::Counters(counters) => counters.finish(worker).await,
                 WorkloadPart::Trees(trees) => trees.finish(worker).await,
-                WorkloadPart::Files(files) => files.finish(worker).await,
+                WorkloadPart::Files(files) | WorkloadPart::Versions(files) => {
+                    files.finish(worker).await
+                }
                 WorkloadPart::Doors(doors) => doors.finish(worker).await,
             }
         }
@@ -141,7 +147,7 @@ impl Workload {
             WorkloadPart::Tokens(tokens) => tokens.directories(),
             WorkloadPart::Counters(counters) => counters.directories(),
             WorkloadPart::Trees(trees) => trees.directories(),
-            WorkloadPart::Files(files) => files.directories(),
+            WorkloadPart::Files(files) | WorkloadPart::Versions(files) => files.directories(),
             WorkloadPart::Doors(doors) => doors.registers.directories(),
         });
         lists.flatten().collect()

@@ -1,13 +1,16 @@
-//! Operators pause and throttle the collector, and it evens out full disks.
+//! Operators pause and throttle the collector, and it moves blocks of full disks and old files.
 
 use std::fs;
+use std::io::Read as _;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use eggs_harness::{ClusterOptions, SeededContent, TestCluster, until};
+use eggs_harness::{
+    ClusterOptions, ImpatientCollector, SeededContent, TestCluster, eventually, until,
+};
 use serde_json::Value;
 
-use crate::heals_silent_disk::{ImpatientCollector, json};
+use crate::heals_silent_disk::json;
 
 const BOUND: Duration = Duration::from_secs(120);
 
@@ -102,4 +105,57 @@ fn balancing_and_repair_obey_the_operator() -> Result<()> {
             .map_err(|why| anyhow!("file {}: {why}", file.seed))?;
     }
     Ok(())
+}
+
+#[test]
+fn old_files_move_to_hard_disks_and_others_stay() -> Result<()> {
+    let cluster = &TestCluster::start(ClusterOptions {
+        args: &["--meta-replicas=1", "--failure-domains=6"],
+        ..ClusterOptions::default()
+    })?;
+    let file = SeededContent {
+        seed: 1,
+        bytes: 3 << 20,
+    };
+    for policy in ["/ extent 1M=4+2", "/ class 1G"] {
+        cluster.operate(&format!("policy set {policy}"))?;
+    }
+    let local = cluster.scratch()?.join("file");
+    fs::write(&local, file.make())?;
+    // One round visits all directories. It would move too much before the test ends.
+    for (dir, age) in [
+        ("/old", "1s"),
+        ("/old/young", "1d"),
+        ("/old/hot", "never"),
+        ("/old/inherits", ""),
+    ] {
+        cluster.operate(&format!("mkdir {dir}"))?;
+        cluster.operate(&format!("put {} {dir}/file", local.display()))?;
+        if !age.is_empty() {
+            cluster.operate(&format!("policy set {dir} hdd --after {age}"))?;
+        }
+    }
+    let mut reader = fs::File::open(cluster.mount().join("old/file"))?;
+    let mut read = vec![0; 4096];
+    reader.read_exact(&mut read)?;
+    cluster.eggsrun(&["kill", "gc0"])?.ok()?;
+    let _collector = ImpatientCollector::start(cluster, 0)?;
+
+    // Each file has 18 blocks. Those that moved are erased from flash.
+    eventually(BOUND, || {
+        let all = cluster.block_files()?;
+        let hard = all
+            .iter()
+            .filter(|path| path.to_string_lossy().contains("/hdd0/"))
+            .count();
+        ensure!(
+            (hard, all.len()) == (36, 72),
+            "{hard} of {} blocks are on HDD",
+            all.len()
+        );
+        Ok(())
+    })?;
+    reader.read_to_end(&mut read)?;
+    file.check(&read).map_err(anyhow::Error::msg)?;
+    cluster.cli(&["fsck"])?.ok().map(drop)
 }

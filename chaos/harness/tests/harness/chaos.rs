@@ -128,6 +128,16 @@ fn four_failure_domains_are_down_paused_full_and_rotten_and_no_call_fails() -> R
     Ok(())
 }
 
+#[test]
+fn files_are_restored_while_disks_are_drained_and_rebuilt() -> Result<()> {
+    let report = suffers("versions", "drain", 15, ReadFrom::Leader, |_| Ok(()))?;
+    ensure!(
+        report.outcome == HistoryOutcome::Sound && report.faults > 0,
+        "{report:#?}"
+    );
+    Ok(())
+}
+
 /// Each server in a network namespace of its own: packets get lost, arrive twice, and pass in one
 /// direction only.
 #[test]

@@ -12,6 +12,8 @@ const WORDS_MAX: &[(&str, usize)] = &[
     ("docs/design/decisions/", 250),
     ("docs/", 1_500),
 ];
+/// Most words of all these pages together, without generated ones.
+const TOTAL_WORDS_MAX: usize = 22_000;
 /// Pages that a test or a program writes say so near their beginning.
 const GENERATED: [&str; 2] = ["Generated from", "`make applications`"];
 /// Subjects that hide the actor of a sentence.
@@ -106,6 +108,11 @@ fn pages_stay_short_and_name_the_actor() -> Result<()> {
         let of_page = lower.split(|c: char| !c.is_alphabetic());
         let of_page = of_page.filter(|word| VAGUE.contains(word));
         vague.extend(of_page.map(|word| format!("{name}: {word}")));
+    }
+    if words > TOTAL_WORDS_MAX {
+        problems.push(format!(
+            "all pages have {words} words, {TOTAL_WORDS_MAX} are enough"
+        ));
     }
     if vague.len() * 1_000 > VAGUE_PER_1000_MAX * words {
         problems.append(&mut vague);

@@ -1,46 +1,15 @@
 //! Blocks of a silent disk are rebuilt while nothing else happens in the cluster, and although one
 //! of two collectors dies.
 
-use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use eggs_harness::{ClusterOptions, TestCluster, check_files, until, write_files};
+use eggs_harness::{
+    ClusterOptions, ImpatientCollector, TestCluster, check_files, until, write_files,
+};
 use serde_json::Value;
 
 const BOUND: Duration = Duration::from_secs(120);
-
-/// A collector that soon gives up silent disks, and soon balances.
-pub struct ImpatientCollector(Child);
-
-impl ImpatientCollector {
-    pub fn start(cluster: &TestCluster, id: u32) -> Result<Self> {
-        let mut command = cluster.program("eggsgc");
-        command
-            .arg(format!("--id={id}"))
-            .arg(format!("--dir={}", cluster.data("gc0").display()))
-            .arg(format!("--registry={}", cluster.registry()))
-            .arg(format!(
-                "--secret-file={}",
-                cluster.dir().join("secret/cluster").display()
-            ))
-            .args([
-                "--heal-after-s=1",
-                "--heal-interval-ms=500",
-                "--balance-every-s=3",
-            ])
-            .stdout(Stdio::null())
-            .stderr(Stdio::null());
-        Ok(Self(command.spawn().context("start eggsgc")?))
-    }
-}
-
-impl Drop for ImpatientCollector {
-    fn drop(&mut self) {
-        let _ended_already = self.0.kill();
-        let _reaped = self.0.wait();
-    }
-}
 
 pub fn json(cluster: &TestCluster, args: &[&str]) -> Result<Value> {
     let said = cluster.cli(&[args, &["--json"]].concat())?.ok()?;

@@ -12,6 +12,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "ScrapForeign",
         "only for files of other shards: meta/cdc/tests, chaos/sim",
     ),
+    ("AssignToHdd", "the model has no disks: meta/shard/src/fuzz"),
     ("AddReference", LINKS),
     ("DropReference", LINKS),
     ("ReportReferences", LINKS),

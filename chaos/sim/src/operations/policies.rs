@@ -58,6 +58,7 @@ impl Act {
             PolicyKind::Stripe => Policy::Stripe(StripePolicy {
                 stripe_bytes: if fails { 1 } else { 4096 << random.below(4) },
             }),
+            PolicyKind::Age => Policy::Age(PolicySet::default().age),
             PolicyKind::Inline => Policy::Inline(InlinePolicy {
                 inline_bytes_max: if fails {
                     u32::MAX

@@ -245,6 +245,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::AddReference(_)
         | C::DropReference(_)
         | C::ReportReferences(_)
+        | C::AssignToHdd(_)
         | C::SettleReferences(_)
         | C::FinishHeal { .. } => OnNames::Nothing,
         C::Repair(_) => return Err("nobody repairs anything here".into()),
@@ -323,6 +324,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::AddReference(_)
         | C::DropReference(_)
         | C::ReportReferences(_)
+        | C::AssignToHdd(_)
         | C::SettleReferences(_)
         | C::AdvanceTime(_) => OnInodes::Nothing,
     }

@@ -224,7 +224,11 @@ impl World {
             Policy::Snapshot(snapshot) => {
                 self.oracle.versions_count |= snapshot.keep_versions.is_some();
             }
-            Policy::Extent(_) | Policy::Class(_) | Policy::Stripe(_) | Policy::Inline(_) => {}
+            Policy::Extent(_)
+            | Policy::Class(_)
+            | Policy::Stripe(_)
+            | Policy::Inline(_)
+            | Policy::Age(_) => {}
         }
         let key: (InodeId, PolicyKind) = (dir, policy.kind());
         self.oracle.policies.insert(key, policy.clone());

@@ -216,7 +216,7 @@ impl World {
             return Ok(());
         };
         let first = (dir, PolicyKind::Snapshot);
-        let last = (dir, PolicyKind::Inline);
+        let last = (dir, PolicyKind::Age);
         let expected = self.oracle.policies.range(first..=last);
         if expected.map(|(_, policy)| policy).eq(&info.policies) {
             return Ok(());

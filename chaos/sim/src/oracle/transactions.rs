@@ -310,6 +310,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::BeginHeal { .. }
         | ShardChange::DropReference(_)
         | ShardChange::ReportReferences(_)
+        | ShardChange::AssignToHdd(_)
         | ShardChange::SettleReferences(_)
         | ShardChange::FinishHeal { .. } => false,
     }

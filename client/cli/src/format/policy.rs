@@ -1,6 +1,6 @@
 //! Reads and prints policies.
 
-use eggs_proto::{ExtentPolicy, ExtentRow, Policy, PolicyKind, PolicySet, Scheme};
+use eggs_proto::{ExtentPolicy, ExtentRow, Policy, PolicyKind, Scheme};
 
 use super::size::{parse_size, show_size};
 use super::time::{parse_span, show_span};
@@ -19,6 +19,8 @@ pub enum PolicyName {
     Stripe,
     /// Largest file that is kept in the metadata.
     Inline,
+    /// When files move from flash to hard disks.
+    Hdd,
 }
 
 impl From<PolicyName> for PolicyKind {
@@ -29,6 +31,7 @@ impl From<PolicyName> for PolicyKind {
             PolicyName::Class => Self::Class,
             PolicyName::Stripe => Self::Stripe,
             PolicyName::Inline => Self::Inline,
+            PolicyName::Hdd => Self::Age,
         }
     }
 }
@@ -68,6 +71,11 @@ pub fn parse_keep(text: &str) -> Result<RetentionTime, String> {
     }
 }
 
+/// Reads `30d` or `never`.
+pub fn parse_age(text: &str) -> Result<RetentionTime, String> {
+    parse_keep(if text == "never" { "forever" } else { text })
+}
+
 /// The policy that was asked for.
 pub(crate) fn policy_of(value: PolicyValue) -> Result<Policy, String> {
     let narrow = |size: u64| u32::try_from(size).map_err(|_| format!("{size} bytes are too many"));
@@ -82,6 +90,9 @@ pub(crate) fn policy_of(value: PolicyValue) -> Result<Policy, String> {
         }),
         PolicyValue::Stripe { size } => Policy::Stripe(eggs_proto::StripePolicy {
             stripe_bytes: narrow(size)?,
+        }),
+        PolicyValue::Hdd { after } => Policy::Age(eggs_proto::AgePolicy {
+            hdd_after_ms: after.0,
         }),
         PolicyValue::Inline { size } => Policy::Inline(eggs_proto::InlinePolicy {
             inline_bytes_max: narrow(size)?,
@@ -115,22 +126,17 @@ pub(crate) fn show(policy: &Policy) -> (&'static str, String) {
             ("class", format!("flash up to {max}, then HDD"))
         }
         Policy::Stripe(policy) => ("stripe", show_size(policy.stripe_bytes.into())),
+        Policy::Age(policy) => (
+            "hdd",
+            policy.hdd_after_ms.map_or("not by age".to_owned(), |ms| {
+                format!("after {}", show_span(ms))
+            }),
+        ),
         Policy::Inline(policy) => (
             "inline",
             format!("up to {}", show_size(policy.inline_bytes_max.into())),
         ),
     }
-}
-
-/// All policies of a set.
-pub(crate) fn all(set: &PolicySet) -> [Policy; 5] {
-    [
-        Policy::Snapshot(set.snapshot),
-        Policy::Extent(set.extent.clone()),
-        Policy::Class(set.class),
-        Policy::Stripe(set.stripe),
-        Policy::Inline(set.inline),
-    ]
 }
 
 #[cfg(test)]
@@ -152,7 +158,8 @@ mod tests {
 
     #[test]
     fn the_defaults_are_shown_in_words() {
-        let shown: Vec<String> = all(&PolicySet::default())
+        let shown: Vec<String> = eggs_proto::PolicySet::default()
+            .all()
             .iter()
             .map(|policy| format!("{}: {}", show(policy).0, show(policy).1))
             .collect();
@@ -164,6 +171,7 @@ mod tests {
                 "class: flash up to 1M, then HDD",
                 "stripe: 1M",
                 "inline: up to 4K",
+                "hdd: not by age",
             ]
         );
     }

@@ -65,7 +65,7 @@ pub(crate) async fn effective(
         Some(at) if *at == dir => PolicyOrigin::Here,
         Some(at) => PolicyOrigin::Above(*at, None),
     };
-    let all = policy::all(&set).into_iter();
+    let all = set.all().into_iter();
     Ok(all
         .map(|policy| EffectivePolicy {
             origin: origin(policy.kind()),
@@ -139,6 +139,7 @@ pub(crate) fn as_json(all: &[EffectivePolicy]) -> Value {
             Policy::Extent(policy) => json!(policy.rows),
             Policy::Class(policy) => json!(policy),
             Policy::Stripe(policy) => json!(policy),
+            Policy::Age(policy) => json!(policy),
             Policy::Inline(policy) => json!(policy),
         };
         let (origin, dir, path) = match &one.origin {

@@ -1,5 +1,7 @@
 //! `status`: prints health, processes and disks. The exit code says whether the cluster is healthy.
 
+use std::collections::BTreeSet;
+
 use eggs_client::Statistics;
 use eggs_proto::registry::{HealthReport, Severity};
 use eggs_proto::{BlockServiceInfo, ClusterMap, NodeInfo, SHARD_COUNT};
@@ -12,6 +14,9 @@ use crate::format::size::show_size;
 use crate::format::table::{ColumnAlign, lines};
 use crate::format::time::show_span;
 use crate::output::{OutputFormat, VerbOutput};
+
+/// A process counts as down after so long without a heartbeat.
+const SILENT_MS: u64 = 8000;
 
 pub(crate) async fn run(context: &VerbContext) -> Result<ExitStatus, VerbFailure> {
     let client = &context.client;
@@ -61,10 +66,16 @@ fn as_lines(health: &HealthReport, map: &ClusterMap, statistics: &Statistics) ->
             show_size(class.capacity_bytes),
         ));
     }
+    // The map keeps the last leader of a group, also after its death.
+    let heard = map
+        .nodes
+        .iter()
+        .filter(|info| map.time.ms_since(info.last_seen) < SILENT_MS);
+    let heard: BTreeSet<_> = heard.map(|info| info.node).collect();
     let led = map
         .groups
         .iter()
-        .filter(|group| group.leader.is_some())
+        .filter(|group| group.leader.is_some_and(|leader| heard.contains(&leader)))
         .count();
     all.push(format!(
         "groups: {led} of {} have a leader",

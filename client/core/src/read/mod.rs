@@ -33,6 +33,7 @@ pub(crate) use buffers::BufferPool;
 pub(crate) use fetch::is_temporary;
 pub(crate) use latencies::ReadLatency;
 pub use reader::FileReader;
+pub(crate) use rebuild::RebuildSource;
 pub use rebuild::RebuiltBlock;
 pub use seek::Sought;
 pub(crate) use segments::SHARE_BYTES;

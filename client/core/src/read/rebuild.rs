@@ -28,8 +28,8 @@ use crate::client::{Client, Inner};
 use crate::error::ClientError;
 use crate::reports::ExtentPosition;
 
-/// Number of pages per block and step.
-const STEP_PAGES: u32 = 256;
+/// Number of pages per block and step. A block of the default policy then costs one seek.
+const STEP_PAGES: u32 = 1024;
 
 /// A block that [`Client::rebuild_blocks`] rebuilt.
 #[derive(Clone, Debug)]
@@ -43,7 +43,7 @@ pub struct RebuiltBlock {
 impl Client {
     /// Rebuilds the blocks at positions `indexes` of an extent. Returns them ordered by position.
     ///
-    /// The time-out applies to each step of 1 MiB per block. Fails with [`ClientError::Damaged`] if
+    /// The time-out applies to each step of 4 MiB per block. Fails with [`ClientError::Damaged`] if
     /// too many blocks are lost for good, and with [`ClientError::TooFewBlocks`] if some may come
     /// back.
     pub async fn rebuild_blocks(
@@ -52,9 +52,18 @@ impl Client {
         extent: &Extent,
         indexes: &[u8],
     ) -> Result<Vec<RebuiltBlock>, ClientError> {
-        let copied = self
-            .rebuild(file, extent, indexes, RebuildSource::Copy)
-            .await;
+        self.rebuild_from(file, extent, indexes, RebuildSource::Drained)
+            .await
+    }
+
+    pub(crate) async fn rebuild_from(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        indexes: &[u8],
+        source: RebuildSource,
+    ) -> Result<Vec<RebuiltBlock>, ClientError> {
+        let copied = self.rebuild(file, extent, indexes, source).await;
         match copied {
             // The pages have valid checksums, but the whole block does not. So the copy is another
             // block.
@@ -122,9 +131,11 @@ impl Client {
 
 /// Where to read an existing block from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RebuildSource {
+pub(crate) enum RebuildSource {
+    /// From its disk, which is believed to be healthy.
+    Original,
     /// From a decommissioned disk.
-    Copy,
+    Drained,
     /// From the other blocks.
     Others,
 }
@@ -140,10 +151,10 @@ struct RebuildStep<'a> {
 
 impl RebuildStep<'_> {
     fn source_quality(&self, inner: &Inner, index: u8, block: &ExtentBlock) -> SourceQuality {
-        if !self.wants.contains_key(&index) {
+        if !self.wants.contains_key(&index) || self.source == RebuildSource::Original {
             return source_quality(inner, block);
         }
-        if self.source == RebuildSource::Copy && is_on_drained_disk(inner, block) {
+        if self.source == RebuildSource::Drained && is_on_drained_disk(inner, block) {
             return trust(inner, block);
         }
         match source_quality(inner, block) {

@@ -68,6 +68,7 @@ const CHANGES: &[(&str, Sender)] = &[
     ("ReportTrees", SHARD),
     ("SettleTrees", SHARD),
     ("AdvanceTime", COLLECTOR),
+    ("AssignToHdd", COLLECTOR),
     ("BeginHeal", Library("heal/extent_healing.rs")),
     ("FinishHeal", Library("heal/extent_healing.rs")),
     ("ShareExtents", Library("write/share.rs")),

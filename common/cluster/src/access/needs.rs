@@ -151,6 +151,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::AddReference(_)
         | C::DropReference(_)
         | C::ReportReferences(_)
+        | C::AssignToHdd(_)
         | C::SettleReferences(_) => vec![Unrestricted],
     }
 }
@@ -229,6 +230,7 @@ pub const fn permits_block(request: &BlockRequest) -> bool {
         // It tells the checksum.
         | BlockRequest::Check { .. }
         | BlockRequest::List { .. }
+        | BlockRequest::Locate { .. }
         | BlockRequest::Damaged { .. } => false,
     }
 }

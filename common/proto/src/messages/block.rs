@@ -87,6 +87,13 @@ pub enum BlockRequest {
         /// Number of pages, as for `Read`.
         pages: u32,
     },
+    /// Where blocks lie on their disk. Servers only. → `Positions`
+    Locate {
+        /// The service.
+        service: BlockServiceId,
+        /// At most [`LOCATE_BLOCKS_MAX`](crate::LOCATE_BLOCKS_MAX).
+        blocks: Vec<BlockId>,
+    },
 }
 
 /// A block that is damaged, missing or unreadable, according to a reader and the service.
@@ -219,6 +226,11 @@ pub enum BlockReply {
     Damaged {
         /// The blocks, in any order.
         blocks: Vec<DamagedBlock>,
+    },
+    /// Numbers that grow from the start of the disk to its end.
+    Positions {
+        /// One for each block of the request; 0 if the service cannot open the block.
+        positions: Vec<u64>,
     },
 }
 

@@ -58,13 +58,14 @@ fn files_and_policies() {
         scheme: Scheme { data: 2, parity: 3 },
     };
     pin!(
-        Policy[Snapshot, Extent, Class, Stripe, Inline],
+        Policy[Snapshot, Extent, Class, Stripe, Inline, Age],
         [
             Policy::Snapshot(SnapshotPolicy { keep_ms: Some(1), keep_versions: None }),
             Policy::Extent(ExtentPolicy { rows: vec![row] }),
             Policy::Class(ClassPolicy { flash_bytes_max: 1 }),
             Policy::Stripe(StripePolicy { stripe_bytes: 1 }),
             Policy::Inline(InlinePolicy { inline_bytes_max: 1 }),
+            Policy::Age(eggs_proto::AgePolicy { hdd_after_ms: Some(1) }),
         ],
         expect![[r#"
             Snapshot 00010100
@@ -72,16 +73,18 @@ fn files_and_policies() {
             Class 0201
             Stripe 0301
             Inline 0401
+            Age 050101
         "#]]
     );
     pin!(
-        PolicyKind[Snapshot, Extent, Class, Stripe, Inline],
+        PolicyKind[Snapshot, Extent, Class, Stripe, Inline, Age],
         [
             PolicyKind::Snapshot,
             PolicyKind::Extent,
             PolicyKind::Class,
             PolicyKind::Stripe,
             PolicyKind::Inline,
+            PolicyKind::Age,
         ],
         expect![[r#"
             Snapshot 00
@@ -89,6 +92,7 @@ fn files_and_policies() {
             Class 02
             Stripe 03
             Inline 04
+            Age 05
         "#]]
     );
 }

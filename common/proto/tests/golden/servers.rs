@@ -95,7 +95,7 @@ fn cdc() {
 fn blocks() {
     let (service, block) = (SERVICE, BLOCK);
     pin!(
-        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, ReadKnown],
+        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, ReadKnown, Locate],
         [
             BlockRequest::Write { facts: FACTS, expiry: Time(1), certificate: TAG },
             BlockRequest::Read { service, block, page: 1, pages: 2 },
@@ -105,6 +105,7 @@ fn blocks() {
             BlockRequest::Report { service, block, file: FILE, offset: 1 },
             BlockRequest::Damaged { service },
             BlockRequest::ReadKnown { service, block, checksum: Checksum(11), page: 1, pages: 2 },
+            BlockRequest::Locate { service, blocks: vec![block] },
         ],
         expect![[r#"
             Write 00090a80200b0108080808080808080808080808080808
@@ -115,10 +116,11 @@ fn blocks() {
             Report 05090a818680808080800801
             Damaged 0609
             ReadKnown 07090a0b0102
+            Locate 0809010a
         "#]]
     );
     pin!(
-        BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged],
+        BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions],
         [
             BlockReply::Written { proof: TAG },
             BlockReply::Pages { checksums: vec![Checksum(1)] },
@@ -127,6 +129,7 @@ fn blocks() {
             BlockReply::Blocks { blocks: vec![(BLOCK, 1)], more: true },
             BlockReply::Noted,
             BlockReply::Damaged { blocks: vec![DamagedBlock { service, block, file: FILE, offset: 1 }] },
+            BlockReply::Positions { positions: vec![1] },
         ],
         expect![[r#"
             Written 0008080808080808080808080808080808
@@ -136,6 +139,7 @@ fn blocks() {
             Blocks 04010a0101
             Noted 05
             Damaged 0601090a818680808080800801
+            Positions 070101
         "#]]
     );
     pin!(

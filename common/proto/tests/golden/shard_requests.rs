@@ -5,15 +5,16 @@ use eggs_proto::audit::{AuditCursor, ShardRepair};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     AbandonDirectory, AddExtent, AddHole, AddInline, AddName, AddReference, AdvanceTime,
-    BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot, CreateDirectory,
-    CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient,
-    DetachDirectory, DirectoryCursor, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs,
-    FinishHeal, GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry,
-    LockPurpose, LockVersion, NewExtent, Publish, PublishTarget, ReferenceReport, ReleaseAction,
-    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks,
-    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory,
-    ScrapForeign, ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
-    SettleReferences, SettleTrees, ShardChange, ShardQuery, ShareExtents, UndeleteFile, UnlinkFile,
+    AssignToHdd, BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot,
+    CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
+    DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DropReference,
+    ErasedBlock, ExtentProofs, FinishHeal, GarbageErased, HealTarget, KeepAlive, LastContent,
+    LinkDirectory, LockDentry, LockPurpose, LockVersion, NewExtent, Publish, PublishTarget,
+    ReferenceReport, ReleaseAction, ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry,
+    Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName,
+    RestoreDentry, ReviveDirectory, ScrapForeign, ScrapTransient, SetAttributes, SetPolicy,
+    SetXattr, SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery,
+    ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::*;
@@ -175,7 +176,7 @@ fn shard_changes() {
             CreateWithExtent, Undelete, ReviveDirectory, LockVersion, RestoreDentry,
             Reserve, ReserveName, SetXattr, RemoveXattr,
             Repair, ReportTrees, SettleTrees, AdvanceTime, BeginHeal, FinishHeal, ShareExtents,
-            AddReference, DropReference, ReportReferences, SettleReferences,
+            AddReference, DropReference, ReportReferences, SettleReferences, AssignToHdd,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -250,6 +251,7 @@ fn shard_changes() {
             ShardChange::DropReference(DropReference { file: FILE, reference: ReferenceId(2) }),
             ShardChange::ReportReferences(ReportReferences { reports: vec![reference] }),
             ShardChange::SettleReferences(SettleReferences { reported: vec![reference] }),
+            ShardChange::AssignToHdd(AssignToHdd { file: FILE, offset: 1 }),
         ],
         expect![[r#"
             CreateTransient 008184808080808004a4030c0d011b000178
@@ -302,6 +304,7 @@ fn shard_changes() {
             DropReference 2f818680808080800802
             ReportReferences 30018186808080808008020103
             SettleReferences 31018186808080808008020103
+            AssignToHdd 32818680808080800801
         "#]]
     );
 }

@@ -3,16 +3,17 @@
 use eggs_proto::audit::{RecountFrom, ShardRepair};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AbandonDirectory, AddHole, AddInline, AddName, AddReference, AdvanceTime, BeginCollect,
-    BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot, CreateDirectory, CreateFile,
-    CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient, DetachDirectory,
-    DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs, FinishHeal, GarbageErased,
-    HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockPurpose, LockVersion,
-    Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry, RemoveDirectory,
-    RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
-    ReserveName, RestoreDentry, ReviveDirectory, ScrapForeign, ScrapTransient, SetAttributes,
-    SetPolicy, SetXattr, SettleDirectory, SettleReferences, SettleTrees, ShardChange as C,
-    ShardQuery, ShardReply, ShareExtents, SnapshotKey, UndeleteFile, UnlinkFile,
+    AbandonDirectory, AddHole, AddInline, AddName, AddReference, AdvanceTime, AssignToHdd,
+    BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot, CreateDirectory,
+    CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient,
+    DetachDirectory, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs, FinishHeal,
+    GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockPurpose,
+    LockVersion, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
+    RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReportReferences,
+    ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory, ScrapForeign,
+    ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
+    SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, SnapshotKey, UndeleteFile,
+    UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -22,7 +23,7 @@ use eggs_proto::{
     XattrMode, XattrName,
 };
 
-use crate::random::SplitMix64;
+use crate::random::PlacementRandom;
 use crate::testing::{Bench, NEW, extent_request, key_of, name, new_extent};
 use crate::{
     CheckedProof, ChosenServices, FirstServices, HealingServices, LeaderDecision, ProofVerdict,
@@ -31,7 +32,7 @@ use crate::{
 
 /// Generates random changes with few names and inodes, so that many changes affect the same ones.
 pub(super) struct ChangeGenerator {
-    random: SplitMix64,
+    random: PlacementRandom,
     /// Known transient files, and invented ones.
     files: Vec<(InodeId, Cookie)>,
     snapshots: Vec<(InodeId, SnapshotKey, InodeId)>,
@@ -51,7 +52,7 @@ impl ChangeGenerator {
         }
         let garbage = bench.garbage().iter().map(|block| block.facts).collect();
         Self {
-            random: SplitMix64::new(&entropy),
+            random: PlacementRandom::new(&entropy),
             files: files.to_vec(),
             snapshots,
             garbage,
@@ -232,6 +233,10 @@ impl ChangeGenerator {
 
     fn healing(&mut self, bench: &Bench) -> C {
         let mut target = self.heal_target(bench);
+        if self.below(8) == 0 {
+            let HealTarget { file, offset, .. } = target;
+            return C::AssignToHdd(AssignToHdd { file, offset });
+        }
         if self.below(2) == 0 {
             return C::BeginHeal(BeginHeal {
                 target,

@@ -7,6 +7,7 @@ pub(crate) mod add_inline;
 pub(crate) mod add_name;
 pub(crate) mod add_reference;
 pub(crate) mod advance_time;
+mod assign_to_hdd;
 pub(crate) mod begin_collect;
 pub(crate) mod begin_heal;
 pub(crate) mod certify_extent;

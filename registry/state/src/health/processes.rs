@@ -36,12 +36,15 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         ));
     }
     let collectors = of(&[ProcessRole::Gc]);
-    if let Some(first) = collectors.first() {
+    // Any collector takes over the work of the others.
+    let mut nodes = view.map.nodes.iter().map(|info| info.node);
+    let one_runs = nodes.any(|node| node.role() == ProcessRole::Gc && view.is_up(node));
+    if let Some(first) = collectors.first().filter(|_| !one_runs) {
         findings.push(finding(
             Severity::Degraded,
             "GC_DOWN",
             [
-                format!("the collector is not heard from: {}", list(&collectors)),
+                format!("no collector is heard from: {}", list(&collectors)),
                 "deleted space does not come back and lost blocks are not made again".into(),
                 format!("eggsrun --dir DIR start {first}"),
             ],

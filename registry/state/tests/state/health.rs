@@ -121,6 +121,9 @@ fn the_collector_is_missed() {
     registry.register(support::replica_registration(collector, &[]));
     registry.seconds(9, &beats);
     assert_eq!(registry.codes(), ["GC_DOWN"]);
+    let other = NodeId::new(ProcessRole::Gc, 1);
+    registry.register(support::replica_registration(other, &[]));
+    assert!(registry.codes().is_empty(), "one is enough");
 }
 
 #[test]

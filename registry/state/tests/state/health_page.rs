@@ -95,7 +95,7 @@ const CODES: &[Described] = &[
     Described {
         code: "GC_DOWN",
         severity: "degraded",
-        meaning: "The garbage collector has sent no heartbeat for 8 seconds.",
+        meaning: "No garbage collector has sent a heartbeat for 8 seconds.",
         effect: "Deleted files keep their space, and lost blocks are not rebuilt.",
         action: "`eggsrun --dir DIR start gc0`",
     },

@@ -24,6 +24,7 @@ mod mounted;
 mod operations;
 mod outcome;
 mod progress;
+mod repair;
 mod replicas;
 mod report;
 mod round;
@@ -69,6 +70,9 @@ struct Args {
     /// For programs.
     #[arg(long)]
     json: bool,
+    /// Also write the figures to this file, as a table with tabs.
+    #[arg(long, value_name = "FILE")]
+    save: Option<std::path::PathBuf>,
 }
 
 /// What can be measured by itself.
@@ -84,6 +88,8 @@ enum BenchCommand {
     Failover(failover::FailoverPlan),
     /// The latency of one identity while another one floods the cluster, with and without limits.
     Tenants,
+    /// How long collectors take to rebuild one of 16 disks.
+    Repair(repair::RepairPlan),
     /// One of the clients of `mount`.
     #[command(hide = true)]
     ClientProcess(mounted::ClientProcess),
@@ -138,6 +144,7 @@ fn main() -> Result<()> {
             mounted::measure(plan, args.seconds, &runtime, &mut report)?
         }
         Some(BenchCommand::Failover(plan)) => failover::run(*plan, &runtime, &mut report)?,
+        Some(BenchCommand::Repair(plan)) => repair::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Tenants) => tenants::measure(args.seconds, &runtime, &mut report)?,
         Some(BenchCommand::ClientProcess(client)) => return client.run(),
     }
@@ -146,7 +153,7 @@ fn main() -> Result<()> {
     } else {
         report.print_text()
     }
-    Ok(())
+    args.save.map_or(Ok(()), |path| report.save(&path))
 }
 
 fn start(report: &mut BenchReport) -> Result<TestCluster> {

@@ -86,6 +86,7 @@ macro_rules! shard_changes {
             DropReference(DropReference) -> (),
             ReportReferences(ReportReferences) -> (),
             SettleReferences(SettleReferences) -> (),
+            AssignToHdd(AssignToHdd) -> (),
         }
     };
 }
@@ -605,6 +606,16 @@ pub struct FinishHeal {
     pub target: HealTarget,
     /// One for each position; blocks without one stay as they are.
     pub proofs: Vec<Option<MacTag>>,
+}
+
+/// Gives an extent of a linked file the class HDD. Its blocks stay where they are until they are
+/// healed. Refused with `NoSpace` unless hard disks could take all of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AssignToHdd {
+    /// The file.
+    pub file: InodeId,
+    /// First byte of the extent.
+    pub offset: u64,
 }
 
 /// A step of the CDC: keeps a file until a locked name in another directory refers to it. Fine if

@@ -86,6 +86,7 @@ impl Touched {
             | C::AddReference { .. }
             | C::DropReference { .. }
             | C::ReportReferences { .. }
+            | C::AssignToHdd(_)
             | C::SettleReferences { .. }
             | C::GarbageErased { .. }
             | C::ReportTrees { .. }

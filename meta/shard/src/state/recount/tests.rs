@@ -13,7 +13,7 @@ use eggs_proto::{InodeId, InodeKind, Refusal, ShardId, TransactionId};
 
 use crate::invariants::check;
 use crate::keys;
-use crate::random::SplitMix64;
+use crate::random::PlacementRandom;
 use crate::records::{FileContent, FileLifecycle, InodeRecord};
 use crate::state::{TreeChild, TreeRecord};
 use crate::testing::{Bench, ROOT, T1, directory_id, name, proofs};
@@ -24,7 +24,7 @@ const UNFINISHED: Result<ShardReply, Refusal> =
 
 struct Crowd {
     bench: Bench,
-    random: SplitMix64,
+    random: PlacementRandom,
     directories: u64,
 }
 
@@ -33,7 +33,7 @@ impl Crowd {
     fn new(seed: u8) -> Self {
         let mut crowd = Self {
             bench: Bench::new(),
-            random: SplitMix64::new(&[seed; 32]),
+            random: PlacementRandom::new(&[seed; 32]),
             directories: 0,
         };
         crowd.bench.allow_dangling_directories();

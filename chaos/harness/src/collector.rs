@@ -1,0 +1,40 @@
+//! Further collectors for a cluster.
+
+use std::process::{Child, Stdio};
+
+use anyhow::{Context, Result};
+
+use crate::TestCluster;
+
+/// A collector that soon gives up silent disks, and soon balances.
+pub struct ImpatientCollector(Child);
+
+impl ImpatientCollector {
+    /// Starts `eggsgc` with this number. Dropping it kills the process.
+    pub fn start(cluster: &TestCluster, id: u32) -> Result<Self> {
+        let mut command = cluster.program("eggsgc");
+        command
+            .arg(format!("--id={id}"))
+            .arg(format!("--dir={}", cluster.data("gc0").display()))
+            .arg(format!("--registry={}", cluster.registry()))
+            .arg(format!(
+                "--secret-file={}",
+                cluster.dir().join("secret/cluster").display()
+            ))
+            .args([
+                "--heal-after-s=1",
+                "--heal-interval-ms=500",
+                "--balance-every-s=3",
+            ])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null());
+        Ok(Self(command.spawn().context("start eggsgc")?))
+    }
+}
+
+impl Drop for ImpatientCollector {
+    fn drop(&mut self) {
+        let _ended_already = self.0.kill();
+        let _reaped = self.0.wait();
+    }
+}

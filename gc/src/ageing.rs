@@ -1,0 +1,162 @@
+//! Moves files from flash to HDD at the age that the policy of their directory gives (ADR 61).
+//!
+//! **Invariant:** a round may stop anywhere. Blocks move with the steps of healing, so an extent
+//! keeps its redundancy. The next round finds the rest by the classes of their disks.
+
+use std::time::{Duration, Instant};
+
+use eggs_client::{Client, ClientError};
+use eggs_proto::shard::{AssignToHdd, ShardQuery};
+use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, Time};
+
+use crate::control::WorkControl;
+use crate::heal::HealStats;
+use crate::healer::{ScrubCluster, extent_at, extents, files};
+use crate::planning::AgeingStep;
+
+/// Directories or files per query.
+const PAGE: u32 = 1024;
+
+/// One walk through the directories of this collector's shards.
+pub(crate) struct AgeingRound<'a, H> {
+    client: &'a Client,
+    healer: &'a H,
+    work: &'a WorkControl,
+    stats: HealStats,
+    /// Time spent on moving blocks.
+    moving: Duration,
+}
+
+impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
+    pub(crate) fn new(client: &'a Client, healer: &'a H, work: &'a WorkControl) -> Self {
+        Self {
+            client,
+            healer,
+            work,
+            stats: HealStats::default(),
+            moving: Duration::ZERO,
+        }
+    }
+
+    /// Moves all files that are due. Returns how long the search for them took.
+    pub(crate) async fn run(mut self) -> Duration {
+        let (began, healer) = (Instant::now(), self.healer);
+        let now = healer
+            .current_map()
+            .await
+            .unwrap_or_else(|_| healer.map())
+            .time;
+        for shard in ShardId::all().filter(|shard| healer.is_mine(*shard)) {
+            let result = self.visit_shard(shard, now).await;
+            self.note(result);
+        }
+        let HealStats {
+            blocks,
+            bytes,
+            failures,
+            failure,
+            ..
+        } = self.stats;
+        if blocks > 0 {
+            tracing::info!(blocks, bytes, "moved old files to HDD");
+        }
+        if let Some(failure) = failure {
+            tracing::warn!(failures, failure, "old files stay on flash; trying again");
+        }
+        began.elapsed().saturating_sub(self.moving)
+    }
+
+    /// One failure must not keep other files on flash.
+    fn note(&mut self, result: Result<(), ClientError>) {
+        match result {
+            Ok(()) | Err(ClientError::Refused(Refusal::NotFound | Refusal::Changed)) => {}
+            Err(error) => self.stats.fail(error),
+        }
+    }
+
+    async fn visit_shard(&mut self, shard: ShardId, now: Time) -> Result<(), ClientError> {
+        let mut after = None;
+        loop {
+            let query = ShardQuery::VisitDirectories { after, limit: PAGE };
+            let (page, more) = files(self.healer, shard, query).await?;
+            for dir in &page {
+                let result = self.visit_directory(*dir, now).await;
+                self.note(result);
+            }
+            after = page.last().copied().filter(|_| more);
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn visit_directory(&mut self, dir: InodeId, now: Time) -> Result<(), ClientError> {
+        let Some(age_ms) = self.client.policies(dir).await?.age.hdd_after_ms else {
+            return Ok(());
+        };
+        let (newest, mut after) = (Time(now.0.saturating_sub(age_ms)).into(), None);
+        loop {
+            let page = self.client.list_with_attributes(dir, after, PAGE).await?;
+            for file in page
+                .entries
+                .iter()
+                .filter_map(|entry| entry.dentry.attributes)
+            {
+                let has_blocks = file.inode.kind() == InodeKind::File && file.physical_bytes > 0;
+                if has_blocks && file.created <= newest {
+                    self.move_file(file.inode).await?;
+                }
+            }
+            after = page.cursor().filter(|_| page.more);
+            if after.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn move_file(&mut self, file: InodeId) -> Result<(), ClientError> {
+        let mut next = Some(0);
+        while let Some(offset) = next {
+            let (page, more) = extents(self.healer, file, offset).await?;
+            next = page.last().map(Extent::end).filter(|_| more);
+            for extent in page {
+                let began = Instant::now();
+                let result = self.move_extent(file, extent).await;
+                self.note(result);
+                self.moving += began.elapsed();
+            }
+        }
+        Ok(())
+    }
+
+    /// Each step that succeeds leaves less to do, so the loop ends.
+    async fn move_extent(&mut self, file: InodeId, mut extent: Extent) -> Result<(), ClientError> {
+        let offset = extent.offset;
+        loop {
+            match AgeingStep::of(&self.healer.map(), &extent) {
+                AgeingStep::Done => return Ok(()),
+                AgeingStep::NoRoom => {
+                    self.stats.fail("too few failure domains have hard disks with room: see `eggscli disk list`");
+                    return Ok(());
+                }
+                AgeingStep::Assign => {
+                    self.client
+                        .shard_change(file.shard(), AssignToHdd { file, offset })
+                        .await?
+                }
+                AgeingStep::Move(indexes) => {
+                    let moved = self
+                        .client
+                        .move_blocks(file, &extent, &indexes, &[])
+                        .await?;
+                    self.stats.blocks += moved.blocks;
+                    self.stats.bytes += moved.bytes;
+                    self.work.transfer(2 * moved.bytes).await; // read and written
+                }
+            }
+            extent = extent_at(self.healer, file, offset)
+                .await?
+                .ok_or(Refusal::Changed)?;
+        }
+    }
+}
