@@ -29,6 +29,10 @@ pub(crate) async fn run(replica: &Replica, health: &eggs_obs::Health) {
             () = replica.beats.changed() => tokio::time::sleep(BATCH_DELAY).await,
         }
         note_state_age(replica, health);
+        match replica.group.leader() {
+            Some(_) => health.set_ready(),
+            None => health.set_not_ready("the registry has no leader"),
+        }
         if replica.group.is_leader() {
             last = propose_heartbeats(replica, last).await;
             if judged.elapsed() >= replica.judge_every {
