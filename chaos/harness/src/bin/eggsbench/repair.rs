@@ -1,5 +1,5 @@
-//! One of 16 disks is lost, and collectors rebuild its blocks. Each number of collectors gets a new
-//! cluster. All files are in one directory, so on one shard.
+//! One of 16 disks is lost, and collectors rebuild its blocks. Each round loses another disk.
+//! All files are in one directory, so on one shard.
 
 use std::time::{Duration, Instant};
 
@@ -27,44 +27,49 @@ pub struct RepairPlan {
 }
 
 pub fn measure(plan: &RepairPlan, runtime: &Runtime, report: &mut BenchReport) -> Result<()> {
-    for &collectors in &plan.collectors {
-        let cluster = TestCluster::start(ClusterOptions {
-            args: &["--hdd-per-domain=0"],
-            ..ClusterOptions::default()
-        })?;
-        for words in [
-            "mkdir /files",
-            "policy set /files extent 40K=10+4",
-            "gc pause scrub --for 1d",
-            "gc pause balance --for 1d",
-        ] {
-            cluster.operate(words)?;
-        }
-        eprintln!("writing {} extents to each disk", plan.extents);
-        let content = vec![1; FILE_EXTENTS * 10 * BLOCK_BYTES];
-        let write =
-            |file| tokio::fs::write(cluster.mount().join(format!("files/{file}")), &content);
-        let writes = stream::iter(0..plan.extents * 16 / 14 / FILE_EXTENTS).map(write);
-        runtime.block_on(writes.buffer_unordered(8).try_collect::<()>())?;
+    let cluster = TestCluster::start(ClusterOptions {
+        args: &["--hdd-per-domain=0"],
+        ..ClusterOptions::default()
+    })?;
+    for words in [
+        "mkdir /files",
+        "policy set /files extent 40K=10+4",
+        "gc pause scrub --for 1d",
+        "gc pause balance --for 1d",
+        "gc pause collect --for 1d",
+    ] {
+        cluster.operate(words)?;
+    }
+    eprintln!("writing {} extents to each disk", plan.extents);
+    let content = vec![1; FILE_EXTENTS * 10 * BLOCK_BYTES];
+    let write = |file| tokio::fs::write(cluster.mount().join(format!("files/{file}")), &content);
+    let writes = stream::iter(0..plan.extents * 16 / 14 / FILE_EXTENTS).map(write);
+    runtime.block_on(writes.buffer_unordered(8).try_collect::<()>())?;
+    cluster.eggsrun(&["kill", "gc0"])?.ok()?;
+    for (round, &collectors) in plan.collectors.iter().enumerate() {
         report.under(&format!("{collectors} collectors"));
-        repair(&cluster, collectors, report)?;
+        repair(&cluster, &format!("blocks{round}"), collectors, report)?;
     }
     Ok(())
 }
 
-fn repair(cluster: &TestCluster, collectors: u32, report: &mut BenchReport) -> Result<()> {
+fn repair(
+    cluster: &TestCluster,
+    host: &str,
+    collectors: u32,
+    report: &mut BenchReport,
+) -> Result<()> {
     let json = |words| anyhow::Ok(serde_json::from_str::<Value>(&cluster.operate(words)?)?);
     cluster.operate("gc pause repair")?;
-    cluster.eggsrun(&["kill", "gc0"])?.ok()?;
     let _running = (0..collectors)
         .map(|id| ImpatientCollector::start(cluster, id))
         .collect::<Result<Vec<_>>>()?;
     let lost = cluster
         .block_files()?
         .iter()
-        .filter(|path| path.starts_with(cluster.data("blocks0")))
+        .filter(|path| path.starts_with(cluster.data(host)))
         .count() as f64;
-    cluster.eggsrun(&["kill", "blocks0"])?.ok()?;
+    cluster.eggsrun(&["kill", host])?.ok()?;
     let has_lost_blocks = || {
         std::thread::sleep(Duration::from_secs(1)); // the question visits all shards
         json("gc status --json")
@@ -89,7 +94,8 @@ fn repair(cluster: &TestCluster, collectors: u32, report: &mut BenchReport) -> R
             "bytes for each lost one",
         );
     }
-    Ok(())
+    cluster.eggsrun(&["start", host])?.ok()?;
+    cluster.wait_healthy()
 }
 
 /// Bytes that the running block servers have read and written.
