@@ -78,10 +78,9 @@ impl MountRequest {
 
     /// A request for an open file. All of them have the same id.
     pub(crate) fn of_file(operation: MountOperation, request: &Request, file: FileHandle) -> Self {
-        Self {
-            context: TraceContext::new(eggs_trace::id_of_file(file.0)),
-            ..Self::new(operation, request)
-        }
+        let mut new = Self::new(operation, request);
+        new.context = TraceContext::new(eggs_trace::id_of_file(file.0));
+        new
     }
 
     /// The context for the tasks that answer the request.
