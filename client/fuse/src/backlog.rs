@@ -4,10 +4,12 @@
 //! answer it alone.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use eggs_proto::{AttributeChange, Attributes, InodeId};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio_util::sync::CancellationToken;
 
 use crate::errno::{Errno, FsResult};
 use crate::late_changes::{LateChanges, LateSender};
@@ -21,12 +23,16 @@ const BACKLOG_KIB_MAX: usize = 64 << 10;
 const FILE_KIB_MIN: u64 = 256;
 /// A file counts as at most this much, in KiB. The content of larger files is elsewhere.
 const FILE_KIB_MAX: u64 = 1024;
+/// How long a closed file waits for others. Files that a shard gets together share one commit.
+const GATHER_MAX: Duration = Duration::from_millis(20);
 
 /// The closed files, and the changes of directories that follow them.
 #[derive(Debug)]
 pub struct PublishBacklog {
     room: Arc<Semaphore>,
     files: PublishBarrier,
+    /// Ends when the gathered files are sent.
+    gathering: Mutex<CancellationToken>,
     directories: PublishBarrier,
     changes: Mutex<LateChanges>,
     errors: Mutex<LateErrors>,
@@ -38,6 +44,7 @@ impl Default for PublishBacklog {
             room: Arc::new(Semaphore::new(BACKLOG_KIB_MAX)),
             files: PublishBarrier::default(),
             directories: PublishBarrier::default(),
+            gathering: Mutex::default(),
             changes: Mutex::default(),
             errors: Mutex::default(),
         }
@@ -56,6 +63,27 @@ impl PublishBacklog {
     /// Adds a file until the result is dropped.
     pub fn add(&self, file: &SharedFile) -> PublishGate {
         self.files.close([file.place().dir, file.node])
+    }
+
+    /// Joins the next batch at once. The result waits until that batch is sent.
+    pub fn gather(&self) -> impl Future<Output = ()> + use<> {
+        let mut gathering = self.gathering.lock();
+        if gathering.is_cancelled() {
+            *gathering = CancellationToken::new();
+        }
+        let batch = gathering.clone();
+        async move {
+            let _either = tokio::time::timeout(GATHER_MAX, batch.cancelled()).await;
+            batch.cancel();
+        }
+    }
+
+    /// Waits until these files are stored. They no longer wait for others.
+    pub async fn hurry(&self, files: BarrierWait) {
+        if !files.is_empty() {
+            self.gathering.lock().cancel();
+            files.wait().await;
+        }
     }
 
     /// The files of this inode: the file itself, or all of a directory.

@@ -2,7 +2,8 @@
 //! created.
 //!
 //! There is one pool per shard. One request fills an empty pool, with one inode at first. The
-//! number doubles each time the pool is empty again soon.
+//! number doubles each time the pool is empty again soon. A program that fills one directory after
+//! the other gets as many inodes as it needed in the last one.
 //!
 //! **Invariant:** a reserved inode is used once, and only in the first half of its lifetime.
 
@@ -29,7 +30,30 @@ const _: () = assert!(FILES_MAX <= RESERVE_FILES_MAX);
 
 /// The pools of all shards.
 #[derive(Default)]
-pub(crate) struct InodePools(Mutex<HashMap<ShardId, Arc<tokio::sync::Mutex<InodePool>>>>);
+pub(crate) struct InodePools {
+    pools: Mutex<HashMap<ShardId, Arc<tokio::sync::Mutex<InodePool>>>>,
+    runs: Mutex<CreationRuns>,
+}
+
+/// Counts the files that are created in a row on one shard.
+#[derive(Default)]
+struct CreationRuns {
+    shard: Option<ShardId>,
+    current: u8,
+    previous: u8,
+}
+
+impl CreationRuns {
+    /// Counts a file. Returns how many its shard will probably get.
+    fn count(&mut self, shard: ShardId) -> u8 {
+        if self.shard.replace(shard) != Some(shard) {
+            self.previous = std::mem::take(&mut self.current);
+        }
+        let expected = self.previous.saturating_sub(self.current);
+        self.current = (self.current + 1).min(FILES_MAX);
+        expected
+    }
+}
 
 #[derive(Default)]
 struct InodePool {
@@ -41,7 +65,7 @@ struct InodePool {
 
 impl InodePools {
     fn pool(&self, shard: ShardId) -> Arc<tokio::sync::Mutex<InodePool>> {
-        let mut pools = self.0.lock();
+        let mut pools = self.pools.lock();
         pools.entry(shard).or_default().clone()
     }
 }
@@ -79,13 +103,14 @@ impl Client {
     ) -> Result<(InodeId, Cookie), ClientError> {
         let shard = dir.shard();
         let pool = self.inner.inode_pools.pool(shard);
+        let expected = self.inner.inode_pools.runs.lock().count(shard);
         // Held during the request, so that concurrent callers share its answer.
         let mut pool = pool.lock().await;
         let now = Instant::now();
         if let Some(file) = pool.take(now) {
             return Ok(file);
         }
-        let count = pool.next_count(now);
+        let count = pool.next_count(now).max(expected);
         let files = self
             .shard_change(shard, ReserveFiles { dir, count })
             .await?;
@@ -120,6 +145,13 @@ mod tests {
         }
         assert_eq!(counts, [1, 2, 4, 8, 16, 32, 32]);
         assert_eq!(pool.next_count(now + SOON), 1);
+    }
+
+    #[test]
+    fn a_shard_is_expected_to_get_as_many_files_as_the_one_before() {
+        let mut runs = CreationRuns::default();
+        let expected = [1, 1, 1, 2, 2, 3, 4].map(|shard| runs.count(ShardId(shard)));
+        assert_eq!(expected, [0, 0, 0, 3, 2, 2, 1]);
     }
 
     #[test]

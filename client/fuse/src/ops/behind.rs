@@ -24,9 +24,10 @@ impl FileSystem {
                 self.changes_sent(dir).await;
                 let room = self.backlog.room_for(file.attributes().size).await;
                 // Before the answer: what the process does next has to wait for the file.
-                let stored = self.backlog.add(file);
+                let (batch, stored) = (self.backlog.gather(), self.backlog.add(file));
                 let (fs, file) = (self.clone(), file.clone());
                 tokio::spawn(eggs_trace::inherit(async move {
+                    batch.await;
                     fs.publish_unwatched(&file).await;
                     drop((stored, room));
                 }));
@@ -52,7 +53,7 @@ impl FileSystem {
 
     /// Waits until a closed file is stored.
     pub(super) async fn stored(&self, inode: InodeId) {
-        self.backlog.of(inode).wait().await;
+        self.backlog.hurry(self.backlog.of(inode)).await;
     }
 
     /// Waits until other clients see all changes of a directory's attributes. Changes of its names
@@ -71,13 +72,13 @@ impl FileSystem {
         };
         let waits = self.backlog.of(file.node);
         let is_closed = !waits.is_empty();
-        waits.wait().await;
+        self.backlog.hurry(waits).await;
         is_closed
     }
 
     /// Waits until all closed files are stored.
     pub async fn all_stored(&self) {
-        self.backlog.all().wait().await;
+        self.backlog.hurry(self.backlog.all()).await;
     }
 
     /// `fsync` of a directory: waits for the closed files in it, and reports if one is lost. The

@@ -29,7 +29,7 @@ impl FileSystem {
         let sent = self.backlog.changing(dir);
         let fs = self.clone();
         tokio::spawn(eggs_trace::inherit(async move {
-            files.wait().await;
+            fs.backlog.hurry(files).await;
             while let Some(change) = fs.backlog.next_change(dir) {
                 match fs.backend.set_attributes(dir, change).await {
                     // Another client has removed the directory.
