@@ -79,7 +79,7 @@ impl FrameReader {
         if length == 0 {
             return Ok(Bytes::new());
         }
-        let mut out = buffer(length);
+        let mut out = payload_buffer(length);
         self.fill_up(std::slice::from_mut(&mut out), length).await?;
         Ok(out.freeze())
     }
@@ -161,8 +161,11 @@ impl FrameReader {
     }
 }
 
-/// Allocates memory for `length` bytes.
-fn buffer(length: usize) -> BytesMut {
+/// Allocates memory for at least `length` bytes. From 64 KiB on, it begins with a page.
+///
+/// Direct I/O needs that. And some AMD processors copy pages five times more slowly to an address
+/// just behind the beginning of a page, where `malloc` puts large buffers.
+pub fn payload_buffer(length: usize) -> BytesMut {
     if length < ALIGNED_BYTES_MIN {
         return BytesMut::with_capacity(length);
     }
@@ -181,12 +184,12 @@ mod tests {
     #[test]
     fn large_buffers_begin_on_a_page_and_have_room() {
         for length in [ALIGNED_BYTES_MIN, 2 << 20, (2 << 20) + 12_345] {
-            let kept: Vec<_> = (0..5).map(|_| buffer(length)).collect();
+            let kept: Vec<_> = (0..5).map(|_| payload_buffer(length)).collect();
             for buffer in kept {
                 assert_eq!(buffer.as_ptr() as usize % PAGE_BYTES, 0);
                 assert!(buffer.is_empty() && buffer.capacity() >= length);
             }
         }
-        assert!(buffer(100).capacity() < PAGE_BYTES);
+        assert!(payload_buffer(100).capacity() < PAGE_BYTES);
     }
 }

@@ -81,6 +81,7 @@ pub use eggs_proto::hello::PeerRole;
 pub use encryption::{BadEncryption, Encryption};
 pub use error::{Delivery, RpcError};
 pub use filled_reply::FilledReply;
+pub use frame_reader::payload_buffer;
 pub use handler::{Handler, Peer, Reply, Request};
 pub use https::{HttpsAcceptor, HttpsStream};
 pub use identity_credential::{BadCredential, ExistingFile, IdentityCredential};

@@ -1,6 +1,7 @@
 //! `put`: copies a local file into the cluster. It appears atomically.
 
 use std::ffi::OsStr;
+use std::io::Read as _;
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
@@ -10,7 +11,6 @@ use eggs_client::{Client, FileWriter, FollowLast, Linked, NewEntry};
 use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, FileTime, InodeId, Name, NewAttributes};
 use serde_json::json;
-use tokio::io::AsyncReadExt as _;
 
 use crate::context::{VerbContext, attributes, show};
 use crate::failure::{ExitStatus, VerbFailure};
@@ -19,7 +19,9 @@ use crate::progress::copy_bar;
 use crate::tree_copy::TreeCopy;
 
 /// Bytes per read from the local file.
-const READ_BYTES: usize = 2 << 20;
+const READ_BYTES: u64 = 1 << 20;
+/// Files of `/proc` have no size, and others may grow.
+const READ_BYTES_MIN: u64 = 32 << 10;
 
 pub(crate) async fn run(
     context: &VerbContext,
@@ -161,7 +163,7 @@ pub(crate) async fn directory(
 
 /// A local file that is copied.
 pub(crate) struct CopySource {
-    stream: tokio::fs::File,
+    stream: std::fs::File,
     attributes: NewAttributes,
     size: Option<u64>,
 }
@@ -173,14 +175,13 @@ impl CopySource {
             let input =
                 input.map_err(|error| VerbFailure::local("read", "standard input", &error))?;
             return Ok(Self {
-                stream: tokio::fs::File::from_std(input.into()),
+                stream: input.into(),
                 attributes: attributes(0o666),
                 size: None,
             });
         }
         let failed = |error: std::io::Error| VerbFailure::local("read", local.display(), &error);
-        let mut file = tokio::fs::File::open(local).await.map_err(failed)?;
-        file.set_max_buf_size(READ_BYTES);
+        let file = tokio::fs::File::open(local).await.map_err(failed)?;
         let metadata = file.metadata().await.map_err(failed)?;
         if metadata.is_dir() {
             let sentence = format!("{} is a directory; `put -r` copies it", local.display());
@@ -193,7 +194,7 @@ impl CopySource {
             ..attributes(0)
         };
         Ok(Self {
-            stream: file,
+            stream: file.into_std().await,
             attributes,
             size: metadata.is_file().then_some(metadata.len()),
         })
@@ -207,9 +208,18 @@ async fn copy(
     writer: &mut FileWriter,
     mut add: impl FnMut(u64),
 ) -> Result<(), VerbFailure> {
-    let mut buffer = vec![0; READ_BYTES];
+    let len = source
+        .size
+        .unwrap_or(READ_BYTES)
+        .clamp(READ_BYTES_MIN, READ_BYTES) as usize;
+    let mut buffer = eggs_rpc::payload_buffer(len);
+    buffer.resize(len, 0);
     loop {
-        let read = source.stream.read(&mut buffer).await;
+        // Tokio's files would copy each byte once more.
+        let reading =
+            tokio::task::spawn_blocking(move || (source.stream.read(&mut buffer), source, buffer));
+        let read;
+        (read, source, buffer) = reading.await.expect("reading does not panic");
         let count = read.map_err(|error| VerbFailure::local("read", local.display(), &error))?;
         if count == 0 {
             return Ok(());

@@ -5,6 +5,8 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use eggs_proto::PAGE_BYTES;
+use eggs_rpc::payload_buffer;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -44,7 +46,7 @@ impl BufferPool {
     ) -> (BytesMut, BufferLease) {
         let pooled = (POOLED_MIN..=POOLED_MAX).contains(&len);
         let known = if pooled { self.find(len) } else { None };
-        let mut memory = known.unwrap_or_else(|| BytesMut::with_capacity(len));
+        let mut memory = known.unwrap_or_else(|| payload_buffer(len));
         let rest = cut(&mut memory, len);
         let lease = BufferLease {
             pool: pooled.then(|| self.clone()),
@@ -62,7 +64,7 @@ impl BufferPool {
             .enumerate()
             .map(|(at, one)| (one.capacity(), at));
         let (_, at) = fitting
-            .filter(|(room, _)| (len..=2 * len).contains(room))
+            .filter(|(room, _)| (len..2 * len + PAGE_BYTES).contains(room))
             .min()?;
         Some(kept.swap_remove(at))
     }
@@ -83,7 +85,7 @@ impl BufferPool {
 
 /// Allocates a buffer with a capacity of exactly `len` bytes.
 pub(super) fn allocate(len: usize) -> BytesMut {
-    let mut memory = BytesMut::with_capacity(len);
+    let mut memory = payload_buffer(len);
     cut(&mut memory, len);
     memory
 }
@@ -123,7 +125,7 @@ impl Drop for PooledBytes {
         if self.lease.rest.capacity() > 0 {
             memory.unsplit(std::mem::take(&mut self.lease.rest));
         }
-        let fits = (POOLED_MIN..=POOLED_MAX).contains(&memory.capacity());
+        let fits = (POOLED_MIN..POOLED_MAX + PAGE_BYTES).contains(&memory.capacity());
         if let Some(pool) = &self.lease.pool {
             if fits {
                 pool.keep(memory);
@@ -158,7 +160,8 @@ mod tests {
         second.resize(MIB, 3);
         memory.unsplit(second);
         drop(lease.into_bytes(memory));
-        assert_eq!(pool.lock()[0].capacity(), 3 * MIB);
+        assert!(pool.lock()[0].capacity() >= 3 * MIB);
+        assert_eq!(at.align_offset(PAGE_BYTES), 0);
         assert!(pool.lock()[0].is_empty());
     }
 

@@ -10,12 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use eggs_proto::PAGE_BYTES;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
 /// Size of a chunk, in bytes.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
+/// With room to begin at a page: see [`eggs_rpc::payload_buffer`].
+const ALLOCATED_BYTES: usize = CHUNK_BYTES + PAGE_BYTES;
 /// Maximum number of idle chunks: as many as one extent returns at once.
 const KEPT_MAX: usize = (32 << 20) / CHUNK_BYTES;
 /// How long to wait for other writers to release memory.
@@ -33,6 +36,8 @@ pub(crate) struct ChunkPool {
 #[derive(Debug)]
 pub(super) struct Chunk {
     bytes: Box<[u8]>,
+    /// Where the content begins.
+    start: usize,
     len: usize,
     chunks: Arc<ChunkPool>,
     _share: Option<OwnedSemaphorePermit>,
@@ -61,8 +66,10 @@ impl ChunkPool {
     /// Returns an empty chunk that holds the share.
     pub(super) fn chunk(self: &Arc<Self>, share: Option<BudgetShare>) -> Chunk {
         let kept = self.lock().pop();
+        let bytes = kept.unwrap_or_else(|| vec![0; ALLOCATED_BYTES].into_boxed_slice());
         Chunk {
-            bytes: kept.unwrap_or_else(|| vec![0; CHUNK_BYTES].into_boxed_slice()),
+            start: bytes.as_ptr().align_offset(PAGE_BYTES),
+            bytes,
             len: 0,
             chunks: self.clone(),
             _share: share.map(|share| share.0),
@@ -79,6 +86,7 @@ impl ChunkPool {
         }
         Chunk {
             bytes: vec![0; len].into_boxed_slice(),
+            start: 0,
             len,
             chunks: self.clone(),
             _share: None,
@@ -93,20 +101,20 @@ impl ChunkPool {
 impl Chunk {
     /// Returns the remaining capacity, in bytes.
     pub(super) fn room(&self) -> usize {
-        self.bytes.len() - self.len
+        self.bytes.len().min(CHUNK_BYTES) - self.len
     }
 
     /// Appends as much as fits and returns the rest.
     pub(super) fn append<'a>(&mut self, bytes: &'a [u8]) -> &'a [u8] {
         let (now, later) = bytes.split_at(self.room().min(bytes.len()));
-        self.bytes[self.len..self.len + now.len()].copy_from_slice(now);
+        self.bytes[self.start + self.len..][..now.len()].copy_from_slice(now);
         self.len += now.len();
         later
     }
 
     /// Returns the content.
     pub(super) fn bytes_mut(&mut self) -> &mut [u8] {
-        &mut self.bytes[..self.len]
+        &mut self.bytes[self.start..][..self.len]
     }
 
     /// Converts the chunk to immutable bytes.
@@ -117,7 +125,7 @@ impl Chunk {
 
 impl AsRef<[u8]> for Chunk {
     fn as_ref(&self) -> &[u8] {
-        &self.bytes[..self.len]
+        &self.bytes[self.start..][..self.len]
     }
 }
 
@@ -125,7 +133,7 @@ impl Drop for Chunk {
     fn drop(&mut self) {
         let bytes = std::mem::take(&mut self.bytes);
         let mut kept = self.chunks.lock();
-        if bytes.len() == CHUNK_BYTES && kept.len() < KEPT_MAX {
+        if bytes.len() == ALLOCATED_BYTES && kept.len() < KEPT_MAX {
             kept.push(bytes);
         }
     }
