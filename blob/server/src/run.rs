@@ -35,7 +35,8 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 async fn run(args: Args) -> anyhow::Result<()> {
     let stop = eggs_obs::shutdown_signal().context("listen for signals")?;
     eggs_obs::raise_file_limit().context("raise the limit of open files")?;
-    let credentials = Credentials::from_file(&args.secret_file, PeerRole::Server)?;
+    let credentials =
+        Credentials::from_file(&args.secret_file, PeerRole::Server)?.encrypting(args.encryption);
     std::fs::create_dir_all(&args.dir)
         .with_context(|| format!("create directory {}", args.dir.display()))?;
     let disks = ServedDisks::open(&args)?;

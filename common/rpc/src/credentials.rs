@@ -9,6 +9,7 @@ use std::sync::Arc;
 use eggs_proto::ClientIdentity;
 use eggs_proto::hello::{BadSecret, PeerRole, Secret};
 
+use crate::encryption::{BadEncryption, Encryption};
 use crate::identity_credential::{BadCredential, IdentityCredential};
 
 /// A larger file is certainly something else, in bytes.
@@ -21,6 +22,7 @@ pub struct Credentials {
     secret: Secret,
     /// Of a restricted client.
     identity: Option<Arc<IdentityCredential>>,
+    pub(crate) encryption: Encryption,
 }
 
 /// Why a secret file cannot be used.
@@ -58,6 +60,9 @@ pub enum CredentialsError {
         /// The problem.
         source: BadCredential,
     },
+    /// The environment asks for an unknown kind of encryption.
+    #[error("EGGS_ENCRYPTION has an unknown value: {0}")]
+    Encryption(BadEncryption),
 }
 
 /// Reads a secret from a file. Fails if users other than its owner may access it.
@@ -100,6 +105,7 @@ impl Credentials {
             role: PeerRole::Server,
             secret: cluster_secret,
             identity: None,
+            encryption: Encryption::Network,
         }
     }
 
@@ -109,6 +115,7 @@ impl Credentials {
             role: PeerRole::Client,
             secret: client_secret,
             identity: None,
+            encryption: Encryption::Network,
         }
     }
 
@@ -118,12 +125,29 @@ impl Credentials {
             role: PeerRole::Client,
             secret: credential.secret.clone(),
             identity: Some(Arc::new(credential)),
+            encryption: Encryption::Network,
         }
     }
 
     /// Reads the secret for `role` from a file. Fails if users other than its owner may access it.
     /// The file of a client may also contain the credential of an identity.
+    ///
+    /// Applies `EGGS_ENCRYPTION` of the environment: see [`Credentials::encrypting`].
     pub fn from_file(path: &Path, role: PeerRole) -> Result<Self, CredentialsError> {
+        let wanted = std::env::var_os("EGGS_ENCRYPTION").map(|text| text.to_string_lossy().parse());
+        let wanted = wanted.transpose().map_err(CredentialsError::Encryption)?;
+        Ok(Self::read(path, role)?.encrypting(wanted.unwrap_or_default()))
+    }
+
+    /// With [`Encryption::Required`], this process opens only encrypted connections. Otherwise each
+    /// server decides.
+    #[must_use]
+    pub const fn encrypting(mut self, encryption: Encryption) -> Self {
+        self.encryption = encryption;
+        self
+    }
+
+    fn read(path: &Path, role: PeerRole) -> Result<Self, CredentialsError> {
         let text = read_private(path)?;
         if role == PeerRole::Client {
             if let Some(found) = IdentityCredential::from_text(&text) {

@@ -46,12 +46,12 @@ pub(crate) type EncryptedStream = TlsStream<BufReader<TcpStream>>;
 /// Which connections a server encrypts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Encryption {
-    /// None.
+    /// None, unless the peer requires it.
     Off,
     /// Those from other hosts, if the peer can. The kernel client cannot.
     #[default]
     Network,
-    /// All. The server refuses peers that cannot.
+    /// All. The server refuses peers that cannot. Clients can require it, too.
     Required,
 }
 

@@ -22,7 +22,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 
-use crate::encryption::EncryptionWish;
+use crate::encryption::{Encryption, EncryptionWish};
 use crate::frame_reader::{FrameReader, ReadError};
 use crate::transport::{ReadSide, WriteSide};
 use crate::{Credentials, encryption, transport};
@@ -55,6 +55,8 @@ pub(crate) enum HandshakeError {
     NotAdmitted(AdmissionVerdict),
     #[error("encryption was turned off by somebody on the network")]
     Downgraded,
+    #[error("encryption is required, and the server does not offer it: upgrade the server")]
+    NotEncrypted,
 }
 
 /// What the accepting side knows about its peer.
@@ -80,8 +82,13 @@ pub(crate) async fn connect(
     let mut connection = HandshakeConnection::new(transport::split_plain(stream));
     let (role, secret) = (credentials.role(), credentials.own_secret());
     let connecting = nonce()?;
+    let insists = credentials.encryption == Encryption::Required;
     let hello = Hello {
-        version_min: PROTOCOL_VERSION_MIN,
+        version_min: if insists {
+            HELLO_VERSION_ENCRYPTED
+        } else {
+            PROTOCOL_VERSION_MIN
+        },
         version_max: HELLO_VERSION_ENCRYPTED,
         role,
         nonce: connecting,
@@ -113,6 +120,8 @@ pub(crate) async fn connect(
         (connection, nonces) = connection.encrypt(Side::Connecting, &nonces).await?;
     } else if challenge.nonce.ends_with(&WANTED_ENCRYPTION) {
         return Err(HandshakeError::Downgraded);
+    } else if insists {
+        return Err(HandshakeError::NotEncrypted);
     }
     let proof = secret.prove(Side::Connecting, role, &nonces);
     connection.send(request, 1, &Confirm { proof }).await?;
@@ -210,6 +219,7 @@ fn version_for(hello: &Hello, wish: EncryptionWish) -> Result<u8, u8> {
         EncryptionWish::IfPossible | EncryptionWish::Plain if knows(PROTOCOL_VERSION) => {
             Ok(PROTOCOL_VERSION)
         }
+        EncryptionWish::Plain if knows(HELLO_VERSION_ENCRYPTED) => Ok(HELLO_VERSION_ENCRYPTED),
         EncryptionWish::IfPossible | EncryptionWish::Plain => Err(PROTOCOL_VERSION),
     }
 }

@@ -113,7 +113,8 @@ impl ServerArgs {
                 .rebuild_empty_after
                 .map(|seconds| Duration::from_secs(seconds.into())),
             registry: self.registry,
-            credentials: Credentials::from_file(&self.secret_file, PeerRole::Server)?,
+            credentials: Credentials::from_file(&self.secret_file, PeerRole::Server)?
+                .encrypting(self.encryption),
             encryption: self.encryption,
             http: self.http,
             block_cache_bytes: self.cache_mb << 20,

@@ -101,6 +101,7 @@ impl Args {
             .rebuild_empty_after
             .map(|seconds| Duration::from_secs(seconds.into()));
         config.encryption = self.encryption;
+        config.credentials = config.credentials.encrypting(self.encryption);
         config.http = self.http;
         if let (Some(address), Some(chain), Some(key)) =
             (self.https, self.tls_certificate, self.tls_key)

@@ -85,9 +85,10 @@ impl Client {
         self.pool.config.credentials()
     }
 
-    /// Replaces the credentials for new connections. Open ones stay.
+    /// Replaces the credentials for new connections. Open ones stay, and so does the encryption.
     pub fn set_credentials(&self, credentials: Credentials) {
-        *self.pool.config.credentials.write() = credentials;
+        let mut current = self.pool.config.credentials.write();
+        *current = credentials.encrypting(current.encryption);
     }
 
     /// Returns the number of calls by this client and its clones, including failed ones.

@@ -159,6 +159,7 @@ impl PooledConnection {
             | HandshakeError::NotHello
             | HandshakeError::Malformed
             | HandshakeError::Downgraded
+            | HandshakeError::NotEncrypted
             | HandshakeError::Read(ReadError::Header(_)) => {
                 let reason = error.to_string();
                 return RpcError::Version { address, reason };

@@ -149,3 +149,23 @@ async fn nobody_on_the_way_can_turn_it_off() {
     }
     assert_eq!(server.handler.started.load(Ordering::SeqCst), 0);
 }
+
+#[tokio::test]
+async fn a_client_that_requires_it_sends_nothing_in_the_clear() {
+    let server = serve_encrypting(Encryption::Off);
+    let credentials = client(ClientLimits::default()).credentials();
+    let insisting = credentials.clone().encrypting(Encryption::Required);
+    let client = eggs_rpc::Client::new(insisting, "test", ClientLimits::default());
+    client.set_credentials(credentials); // as a renewal does
+    let strip_demand: fn(&mut Vec<u8>, &mut Vec<u8>) = |hello, _| {
+        rewrite(hello, |hello: &mut Hello| {
+            hello.version_min = PROTOCOL_VERSION
+        });
+    };
+    for (alter, is_answered) in [(strip_demand, false), (|_, _| {}, true)] {
+        let (between, heard) = eavesdrop(server.address, alter).await;
+        let reply = ask(&client, between, LONG, SECRET_TEXT).await;
+        assert_eq!(reply.is_ok(), is_answered);
+        assert!(!heard.load(Ordering::SeqCst));
+    }
+}
