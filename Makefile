@@ -140,7 +140,8 @@ fuzz: deps-test
 
 # Clusters with faults, one seed after the other, for ARGS="--minutes N"; says what was never reached.
 sim:
-	$(CARGO) run --release --locked -p eggs-sim -- $(ARGS)
+	$(CARGO) build --release --locked --workspace --bin eggs-sim
+	$(BIN)/eggs-sim $(ARGS)
 
 # How long repair takes in large clusters, and how durable schemes are: the tables of docs/benchmarks/repair.md.
 .PHONY: sim-repair sim-durability bench-repair
@@ -150,7 +151,7 @@ sim-repair sim-durability: sim-%:
 
 # Plants deliberate bugs, each of which the simulation must see. A build of its own: no other has them.
 sim-bugs: deps-test
-	$(CARGO) nextest run --release --locked -p eggs-sim --features bugs --test bugs
+	$(CARGO) nextest run --release --locked --workspace --features eggs-sim/bugs --test bugs
 
 # Replicas of Raft over disks that crash at every boundary; and bugs put in on purpose, each of which must be seen. A build
 # of its own: no server keeps its data in memory. CRASH_SEED=N repeats one run.
@@ -158,7 +159,7 @@ CRASH_SECONDS ?= 40
 # With CRASH_SECONDS=N each run has new seeds, and a line in this file.
 CRASH_NOTES := $(if $(filter command environment,$(firstword $(origin CRASH_SECONDS))),CRASH_NOTES=$(CARGO_TARGET_DIR)/raft-crash.tsv)
 raft-crash: deps-test
-	CRASH_SECONDS=$(CRASH_SECONDS) $(CRASH_NOTES) $(CARGO) nextest run --release --locked -p eggs-raft --features sim --test crash
+	CRASH_SECONDS=$(CRASH_SECONDS) $(CRASH_NOTES) $(CARGO) nextest run --release --locked --workspace --features eggs-raft/sim --test crash
 
 # The kernel client, for the newest kernel whose headers are installed (KERNEL=/its/build for another one).
 KERNEL ?= $(lastword $(sort $(wildcard /lib/modules/*/build)))

@@ -7,7 +7,7 @@ seconds=$1
 cd "$(dirname "$0")/.."
 # The instrumentation is an unstable option of a stable compiler.
 export RUSTC_BOOTSTRAP=1
-options="--fuzz-dir chaos/fuzz --sanitizer none --features fuzzing --target-dir ${CARGO_TARGET_DIR:-target}/fuzz"
+options="--fuzz-dir chaos/fuzz --sanitizer none --codegen-units 16 --features fuzzing --target-dir ${CARGO_TARGET_DIR:-target}/fuzz"
 found=$(mktemp -d)
 trap 'rm -rf "$found"' EXIT
 
