@@ -229,8 +229,9 @@ impl FileSystem {
         if publish.is_none() && file.is_open() {
             return None;
         }
-        let lingers = publish.is_none() && (file.lingers_after_close() || file.is_awaited());
-        if publish.is_none() && !lingers {
+        let is_stored = publish.is_none() && before.is_empty();
+        let lingers = is_stored && (file.lingers_after_close() || file.is_awaited());
+        if is_stored && !lingers {
             self.forget_file(&file);
         }
         Some(ReleaseWork {
@@ -252,14 +253,18 @@ impl FileSystem {
         if lingers {
             return self.drop_unopened(file, LINGER_MAX);
         }
-        if let Some(_gate) = publish {
+        // A reader may be the last to close a file that still waits in the backlog.
+        if publish.is_some() || !before.is_empty() {
+            let gate = publish;
             before.wait().await;
-            let _room = if self.settings.write_behind && file.is_pending() {
-                self.backlog.room_for(file.attributes().size).await
-            } else {
-                None
-            };
-            self.publish_unwatched(&file).await;
+            if gate.is_some() {
+                let _room = if self.settings.write_behind && file.is_pending() {
+                    self.backlog.room_for(file.attributes().size).await
+                } else {
+                    None
+                };
+                self.publish_unwatched(&file).await;
+            }
             if file.is_open() {
                 return; // a reader, or a process that has opened it again
             }

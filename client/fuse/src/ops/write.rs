@@ -119,7 +119,7 @@ impl FileSystem {
 
     /// Writes to an open file; at its end if that is how it was opened.
     pub async fn write(self: &Arc<Self>, who: Caller, request: WriteRequest) -> FsResult<u32> {
-        let file = self.written(request.handle)?;
+        let file = self.written(request.handle).await?;
         let len = u32::try_from(request.data.len()).map_err(|_| Errno::INVAL)?;
         if request.origin == IoOrigin::PageCache {
             file.write_pages(request.offset, request.data).await?;
@@ -145,7 +145,7 @@ impl FileSystem {
             }
             None => return Err(Errno::BADF),
         };
-        let file = self.written(copy.target)?;
+        let file = self.written(copy.target).await?;
         let offsets = (copy.source_offset, copy.target_offset);
         let copied = file.copy_from(who, &source, offsets, copy.len).await?;
         copied.ok_or(Errno::OPNOTSUPP)
@@ -159,7 +159,7 @@ impl FileSystem {
         range: std::ops::Range<u64>,
         mode: i32,
     ) -> FsResult<()> {
-        let file = self.written(handle)?;
+        let file = self.written(handle).await?;
         match mode {
             0 => file.extend(who, range.end).await,
             // Space is never reserved, so this only checks the range.
@@ -186,9 +186,13 @@ impl FileSystem {
         }
     }
 
-    fn written(&self, handle: u64) -> FsResult<Arc<SharedFile>> {
+    /// What a `close` has acknowledged is stored before another descriptor changes it.
+    async fn written(&self, handle: u64) -> FsResult<Arc<SharedFile>> {
         match self.handles.get(handle) {
-            Some(Handle::Shared(file, Access::Write)) => Ok(file),
+            Some(Handle::Shared(file, Access::Write)) => {
+                self.stored(file.node).await;
+                Ok(file)
+            }
             Some(
                 Handle::Shared(_, Access::Read)
                 | Handle::Read(_)

@@ -287,3 +287,30 @@ fn killed_writers_leave_nothing_and_closed_files_stay() {
     assert_eq!(m.text("closed").unwrap(), "whole\n");
     assert_eq!(m.text("half"), None);
 }
+
+#[test]
+fn a_reader_may_be_the_last_to_close() {
+    let m = mounted!(WRITE_BEHIND);
+    for name in ["a", "b", "c"] {
+        m.python(&format!(
+            "w = open('{name}', 'w'); r = open('{name}'); w.write('x'); w.close(); r.close()"
+        ));
+        assert_eq!(sync(&m, ""), 0);
+        assert_eq!(m.text(name).unwrap(), "x");
+    }
+    m.settle();
+}
+
+#[test]
+fn a_child_that_writes_after_the_close_and_is_killed_takes_nothing_with_it() {
+    let m = mounted!(WRITE_BEHIND);
+    m.python(
+        "fd, (wait, go) = os.open('f', os.O_CREAT | os.O_WRONLY), os.pipe()
+os.write(fd, b'x')
+if os.fork() == 0:
+    os.read(wait, 1); os.write(fd, b'y'); os.kill(os.getpid(), 9)
+os.close(fd); os.write(go, b'.'); os.wait()",
+    );
+    assert_eq!(sync(&m, ""), 0);
+    assert_eq!(m.text("f").unwrap(), "x");
+}
