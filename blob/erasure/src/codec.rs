@@ -3,7 +3,7 @@
 use eggs_proto::Scheme;
 
 use crate::CodingError;
-use crate::field::{accumulate, coefficient, combine};
+use crate::field::{coefficient, combine};
 
 /// Codes stripes of one scheme. Cells are numbered `0..D` for data and from `D` for parity.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,30 +60,6 @@ impl Codec {
                 .chain(parity.iter().map(|c| c.len())),
         )?;
         combine(&self.parity, data, parity);
-        Ok(())
-    }
-
-    /// Adds the contribution of one data cell to the parity cells, for streaming. Parity starts as
-    /// zeros. Cells may come in any order, each of them once. A cell that is shorter than its
-    /// parity is padded with zeros.
-    pub fn add_data<P: AsMut<[u8]>>(
-        &self,
-        cell: usize,
-        bytes: &[u8],
-        parity: &mut [P],
-    ) -> Result<(), CodingError> {
-        if cell >= self.scheme.data.into() {
-            return Err(CodingError::Cell(cell));
-        }
-        check_count(parity.len(), self.parity.len())?;
-        for output in parity.iter_mut() {
-            let (one, other) = (bytes.len(), output.as_mut().len());
-            if one > other {
-                return Err(CodingError::Length { one, other });
-            }
-        }
-        let outputs = parity.iter_mut().map(|p| &mut p.as_mut()[..bytes.len()]);
-        accumulate(self.parity.iter().map(|row| row[cell]), bytes, outputs);
         Ok(())
     }
 

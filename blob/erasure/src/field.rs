@@ -34,17 +34,3 @@ pub(crate) fn combine(coefficients: &[Vec<u8>], inputs: &[&[u8]], outputs: &mut 
         from = piece.end;
     }
 }
-
-/// `output[o] += coefficients[o] · input`, for buffers of the same length.
-pub(crate) fn accumulate<'a>(
-    coefficients: impl Iterator<Item = u8>,
-    input: &[u8],
-    outputs: impl Iterator<Item = &'a mut [u8]>,
-) {
-    if input.is_empty() {
-        return;
-    }
-    for (coefficient, output) in coefficients.zip(outputs) {
-        mul_slice_xor(coefficient, input, output);
-    }
-}

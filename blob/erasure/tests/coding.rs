@@ -121,22 +121,6 @@ fn every_loss_of_small_schemes_is_survived() {
 }
 
 #[test]
-fn streaming_in_any_order_and_with_a_short_last_cell_is_the_same() {
-    let codec = codec(4, 3);
-    let mut data = cells(4, 9000);
-    data[3][5000..].fill(0);
-    let expected = codec.encode(&slices(&data)).unwrap();
-    let mut parity = vec![vec![0; 9000]; 3];
-    for cell in [2, 0, 3, 1] {
-        let length = if cell == 3 { 5000 } else { 9000 };
-        codec
-            .add_data(cell, &data[cell][..length], &mut parity)
-            .unwrap();
-    }
-    assert!(parity == expected);
-}
-
-#[test]
 fn wrong_input_is_refused() {
     let codec = codec(3, 2);
     let (a, b) = ([1u8; 8], [2u8; 9]);
@@ -166,12 +150,6 @@ fn wrong_input_is_refused() {
     );
     let uneven = [(0, &a[..]), (1, &b[..]), (2, &a[..])];
     assert_eq!(codec.reconstruct(&uneven, &[3]), Err(length));
-    let mut parity = vec![vec![0; 8]; 2];
-    assert_eq!(
-        codec.add_data(3, &a, &mut parity),
-        Err(CodingError::Cell(3))
-    );
-    assert!(codec.add_data(0, &b, &mut parity).is_err());
     for (data, parity) in [(0, 1), (17, 0), (1, 17)] {
         let scheme = Scheme { data, parity };
         assert_eq!(Codec::new(scheme), Err(CodingError::Scheme(scheme)));
@@ -194,9 +172,6 @@ fn nothing_is_coded_into_nothing() {
         codec.reconstruct(&empty, &[]).unwrap(),
         Vec::<Vec<u8>>::new()
     );
-    codec
-        .add_data(0, &[], &mut [vec![0; 4], vec![0; 4]])
-        .unwrap();
 }
 
 /// Any scheme, data, and `D` of its cells in any order.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_proto::{BlockId, InodeId};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// Most damaged blocks of a disk. Further ones wait until some are healed.
 const DAMAGED_MAX: usize = 64;
@@ -84,10 +84,6 @@ pub(crate) struct PendingCheck {
 }
 
 impl DamageReports {
-    fn lock(&self) -> MutexGuard<'_, ReportState> {
-        self.0.lock()
-    }
-
     /// Takes a client's report of a damaged block.
     pub(crate) fn receive(
         &self,
@@ -95,7 +91,7 @@ impl DamageReports {
         owner: BlockOwner,
         now: Instant,
     ) -> ReportDecision {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.forget(now);
         if let Some(owners) = state.owners(block) {
             remember(owners, owner);
@@ -116,17 +112,17 @@ impl DamageReports {
 
     /// Forgets a block that was erased.
     pub(crate) fn erased(&self, block: BlockId) {
-        self.lock().damaged.remove(&block);
+        self.0.lock().damaged.remove(&block);
     }
 
     /// Number of damaged blocks.
     pub(crate) fn len(&self) -> usize {
-        self.lock().damaged.len()
+        self.0.lock().damaged.len()
     }
 
     /// All damaged blocks with each of their owners.
     pub(crate) fn all(&self, now: Instant) -> Vec<(BlockId, BlockOwner)> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.forget(now);
         let blocks = state.damaged.iter();
         blocks
@@ -142,7 +138,7 @@ impl PendingCheck {
 
     /// Records the result of the check.
     pub(crate) fn found(self, finding: CheckResult, now: Instant) {
-        let mut state = self.damage.lock();
+        let mut state = self.damage.0.lock();
         let owners = state.checking.remove(&self.block).unwrap_or_default();
         match finding {
             CheckResult::Damaged => {
@@ -162,7 +158,7 @@ impl PendingCheck {
 
 impl Drop for PendingCheck {
     fn drop(&mut self) {
-        self.damage.lock().checking.remove(&self.block);
+        self.damage.0.lock().checking.remove(&self.block);
     }
 }
 
@@ -274,6 +270,6 @@ mod tests {
         for block in 1001..1001 + 2 * RESTING_MAX as u64 {
             look(&damage, block, now).found(CheckResult::Intact, now);
         }
-        assert!(damage.lock().resting.len() <= RESTING_MAX);
+        assert!(damage.0.lock().resting.len() <= RESTING_MAX);
     }
 }

@@ -119,7 +119,7 @@ impl DiskThreads {
 
     /// Returns true if jobs of this kind wait for a stuck disk.
     pub fn is_stuck(&self, work: WorkKind) -> bool {
-        self.0.lock().is_stuck(work as usize)
+        self.0.state.lock().is_stuck(work as usize)
     }
 
     /// Queues a job. Fails if the queue is full or the disk is stuck.
@@ -128,7 +128,7 @@ impl DiskThreads {
         work: WorkKind,
         job: impl FnOnce() + Send + 'static,
     ) -> Result<(), Overloaded> {
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         let kind = work as usize;
         if state.queues[kind].len() >= self.0.queue_max || state.is_stuck(kind) {
             return Err(Overloaded);
@@ -152,16 +152,12 @@ impl DiskThreads {
 impl Drop for DiskThreads {
     /// Running jobs finish; queued ones are dropped.
     fn drop(&mut self) {
-        self.0.lock().stopping = true;
+        self.0.state.lock().stopping = true;
         self.0.wake.notify_all();
     }
 }
 
 impl PoolShared {
-    fn lock(&self) -> MutexGuard<'_, PoolState> {
-        self.state.lock()
-    }
-
     fn start_thread(self: &Arc<Self>) {
         let shared = self.clone();
         let thread = std::thread::Builder::new()
@@ -169,14 +165,14 @@ impl PoolShared {
             .stack_size(STACK_BYTES);
         if let Err(error) = thread.spawn(move || shared.work()) {
             // The job waits for another thread, or its request expires.
-            self.lock().threads -= 1;
+            self.state.lock().threads -= 1;
             tracing::warn!(disk = self.name, %error, "cannot start a thread");
         }
     }
 
     /// The main loop of a thread.
     fn work(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         while let Some((kind, job)) = self.wait_for_job(&mut state) {
             // Another thread has to watch the jobs that still give way.
             if (0..KINDS).any(|kind| state.allowed(kind)) {
@@ -186,7 +182,7 @@ impl PoolShared {
             let began = Instant::now();
             // The panic was logged. The waiting request notices the closed channel.
             let _ = catch_unwind(AssertUnwindSafe(job));
-            state = self.lock();
+            state = self.state.lock();
             state.finish(kind, began, Instant::now());
         }
         state.threads -= 1;
@@ -294,7 +290,7 @@ mod tests {
     /// Counts the rounds, of 1,000, in which each kind runs. Jobs take one round and never run out.
     fn shares<const N: usize>(kinds: [WorkKind; N]) -> [usize; N] {
         let pool = DiskThreads::new("test".to_owned(), 4);
-        let (mut state, mut now, mut rounds) = (pool.0.lock(), Instant::now(), [0; KINDS]);
+        let (mut state, mut now, mut rounds) = (pool.0.state.lock(), Instant::now(), [0; KINDS]);
         for _ in 0..1000 {
             for kind in kinds {
                 state.queues[kind as usize].push_back(Box::new(|| ()));
@@ -320,7 +316,7 @@ mod tests {
     #[test]
     fn repair_goes_on_beside_a_write_that_hangs() {
         let pool = DiskThreads::new("test".to_owned(), 4);
-        pool.0.lock().patience[WorkKind::Repair as usize] = Duration::from_millis(50);
+        pool.0.state.lock().patience[WorkKind::Repair as usize] = Duration::from_millis(50);
         let (_release, gate) = mpsc::channel::<()>();
         pool.submit(WorkKind::Write, move || {
             let _ = gate.recv();

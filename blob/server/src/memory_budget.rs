@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use eggs_proto::BlockServiceId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::disk_threads::Overloaded;
@@ -73,7 +73,7 @@ impl MemoryBudget {
         service: BlockServiceId,
         bytes: u64,
     ) -> Result<MemoryReservation, Overloaded> {
-        let mut state = self.lock();
+        let mut state = self.0.state.lock();
         let BudgetState { free, disks } = &mut *state;
         let held = disks.entry(service).or_default();
         if held.bytes.saturating_add(bytes) > *free {
@@ -110,7 +110,7 @@ impl MemoryBudget {
     }
 
     fn wait_for(&self, service: BlockServiceId) -> Result<WaitingRequest<'_>, Overloaded> {
-        let mut state = self.lock();
+        let mut state = self.0.state.lock();
         let held = state.disks.entry(service).or_default();
         if held.waiting >= WAITING_MAX {
             return Err(Overloaded);
@@ -118,16 +118,11 @@ impl MemoryBudget {
         held.waiting += 1;
         Ok(WaitingRequest { of: self, service })
     }
-
-    fn lock(&self) -> MutexGuard<'_, BudgetState> {
-        // The sums are consistent after every statement that can panic.
-        self.0.state.lock()
-    }
 }
 
 impl Drop for MemoryReservation {
     fn drop(&mut self) {
-        let mut state = self.of.lock();
+        let mut state = self.of.0.state.lock();
         state.free += self.bytes;
         if let Some(held) = state.disks.get_mut(&self.service) {
             held.bytes = held.bytes.saturating_sub(self.bytes);
@@ -139,7 +134,7 @@ impl Drop for MemoryReservation {
 
 impl Drop for WaitingRequest<'_> {
     fn drop(&mut self) {
-        if let Some(held) = self.of.lock().disks.get_mut(&self.service) {
+        if let Some(held) = self.of.0.state.lock().disks.get_mut(&self.service) {
             held.waiting = held.waiting.saturating_sub(1);
         }
     }
@@ -170,7 +165,7 @@ mod tests {
         // The other disk may now hold more than before, but no more than it leaves.
         assert_eq!(greedy(&shares, WELL).len(), 250);
         drop(well);
-        assert_eq!(shares.lock().free, 1000);
+        assert_eq!(shares.0.state.lock().free, 1000);
     }
 
     #[test]
@@ -195,7 +190,7 @@ mod tests {
             }));
         }
         let all_wait = async {
-            while shares.lock().disks[&SLOW].waiting < WAITING_MAX {
+            while shares.0.state.lock().disks[&SLOW].waiting < WAITING_MAX {
                 tokio::task::yield_now().await;
             }
         };
@@ -207,7 +202,7 @@ mod tests {
         for waited in waiting {
             assert_eq!(waited.await.unwrap(), Ok(()));
         }
-        let state = shares.lock();
+        let state = shares.0.state.lock();
         assert_eq!((state.free, state.disks[&SLOW].waiting), (100, 0));
     }
 }

@@ -11,7 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use eggs_proto::BlockId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::access::BlockFile;
 
@@ -31,19 +31,19 @@ struct FileGenerations {
 impl OpenBlocks {
     /// The file of a block, if it is open.
     pub fn get(&self, block: BlockId) -> Option<Arc<BlockFile>> {
-        let mut generations = self.lock();
+        let mut generations = self.0.lock();
         generations.find(block).cloned()
     }
 
     /// Calls `look` with the open file of a block. Other threads wait meanwhile.
     pub fn with<T>(&self, block: BlockId, look: impl FnOnce(&BlockFile) -> T) -> Option<T> {
-        let mut generations = self.lock();
+        let mut generations = self.0.lock();
         generations.find(block).map(|file| look(file))
     }
 
     /// Keeps a file open.
     pub fn keep(&self, block: BlockId, file: Arc<BlockFile>) {
-        let mut generations = self.lock();
+        let mut generations = self.0.lock();
         let closed = generations.add(block, file);
         drop(generations);
         drop(closed);
@@ -51,17 +51,13 @@ impl OpenBlocks {
 
     /// Removes the file of an erased block.
     pub fn forget(&self, block: BlockId) {
-        let mut generations = self.lock();
+        let mut generations = self.0.lock();
         let closed = (
             generations.young.remove(&block),
             generations.old.remove(&block),
         );
         drop(generations);
         drop(closed);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, FileGenerations> {
-        self.0.lock()
     }
 }
 
@@ -107,7 +103,7 @@ mod tests {
         for block in 1..10 * GENERATION_MAX as u64 {
             open.keep(BlockId(block), file());
             assert!(open.get(BlockId(0)).is_some(), "closed at {block}");
-            let generations = open.lock();
+            let generations = open.0.lock();
             assert!(generations.young.len() <= GENERATION_MAX);
             assert!(generations.old.len() <= GENERATION_MAX);
         }

@@ -5,7 +5,7 @@
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rustix::pipe::{PipeFlags, fcntl_setpipe_size, pipe_with};
 
 /// Capacity of a pipe in bytes: the largest that Linux allows an unprivileged user by default.
@@ -41,7 +41,7 @@ impl PipePool {
     /// copies the bytes.
     pub(crate) fn take(&self, bytes: usize) -> Option<Vec<Pipe>> {
         let wanted = bytes.div_ceil(PIPE_BYTES);
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let new = wanted.saturating_sub(state.idle.len());
         if state.made + new > PIPES_MAX || (new > 0 && state.refused) {
             return None;
@@ -67,7 +67,7 @@ impl PipePool {
 
     /// Returns pipes to the pool. Pipes that still contain data are closed.
     pub(crate) fn give_back(&self, pipes: impl IntoIterator<Item = Pipe>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         for pipe in pipes {
             if pipe.held == 0 {
                 state.idle.push(pipe);
@@ -75,10 +75,6 @@ impl PipePool {
                 state.made -= 1;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PoolState> {
-        self.0.lock()
     }
 }
 
@@ -106,8 +102,8 @@ mod tests {
         let mut all = all;
         all[1].held = 5;
         pipes.give_back(all);
-        assert_eq!(pipes.lock().made, PIPES_MAX - 1);
-        assert!(pipes.lock().idle.iter().all(|pipe| pipe.held == 0));
+        assert_eq!(pipes.0.lock().made, PIPES_MAX - 1);
+        assert!(pipes.0.lock().idle.iter().all(|pipe| pipe.held == 0));
         assert_eq!(pipes.take(PIPE_BYTES + 1).unwrap().len(), 2);
         drop(first);
     }

@@ -59,8 +59,8 @@ impl ObjectTree {
         Ok(ObjectHistory { deleted, versions })
     }
 
-    /// Undoes the deletion of a version. Fails with `NotFound` if a later version was deleted since,
-    /// and with `Exists` if the key is taken.
+    /// Undoes the deletion of a version. Fails with `NotFound` if a later version was deleted
+    /// since, and with `Exists` if the key is taken.
     pub async fn restore(
         &self,
         key: &ObjectKey,

@@ -1,5 +1,6 @@
-//! Tables of DataFusion, Delta Lake and Lance. Two writers, each with a client of its own, append at
-//! the same time. A third client must find every row once. `scripts/with-cluster.sh` has the cluster.
+//! Tables of DataFusion, Delta Lake and Lance. Two writers, each with a client of its own, append
+//! at the same time. A third client must find every row once. `scripts/with-cluster.sh` has the
+//! cluster.
 
 use std::ops::Range;
 use std::sync::Arc;

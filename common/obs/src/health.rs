@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use sd_notify::NotifyState;
 
 /// Tells systemd that the process has accepted its options and listens. Does nothing elsewhere.
@@ -50,7 +50,7 @@ impl Health {
     }
 
     fn set_readiness(&self, not_ready: Option<String>) {
-        let before = std::mem::replace(&mut self.lock().not_ready, not_ready.clone());
+        let before = std::mem::replace(&mut self.0.lock().not_ready, not_ready.clone());
         if before != not_ready {
             notify(NotifyState::Status(
                 not_ready.as_deref().unwrap_or("serving"),
@@ -60,23 +60,18 @@ impl Health {
 
     /// Marks the process as dead: only a restart helps.
     pub fn set_dead(&self, reason: impl Into<String>) {
-        self.lock().dead = Some(reason.into());
+        self.0.lock().dead = Some(reason.into());
     }
 
     /// Returns the reason if the process should be restarted.
     pub fn live(&self) -> Result<(), String> {
-        self.lock().dead.clone().map_or(Ok(()), Err)
+        self.0.lock().dead.clone().map_or(Ok(()), Err)
     }
 
     /// Returns the reason if the process should get no requests.
     pub fn ready(&self) -> Result<(), String> {
-        let state = self.lock();
+        let state = self.0.lock();
         let reason = state.dead.as_ref().or(state.not_ready.as_ref());
         reason.cloned().map_or(Ok(()), Err)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HealthState> {
-        // Both fields are consistent after every statement.
-        self.0.lock()
     }
 }

@@ -9,7 +9,6 @@ mod command_line;
 mod health;
 pub mod http;
 mod log;
-mod memory;
 mod metrics;
 mod process;
 mod resources;
@@ -19,7 +18,6 @@ mod traced_format;
 pub use command_line::{exit_code, parse_options};
 pub use health::{Health, notify_started};
 pub use log::{BadLogFormat, LogFormat, init};
-pub use memory::keep_freed_memory;
 pub use metrics::{
     Counter, CounterBy, Family, FloatGauge, Gauge, GaugeBy, Histogram, HistogramBy, Measure,
     Metrics, SingleLabel,

@@ -24,7 +24,7 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::EncodeLabelSet;
 pub use prometheus_client::metrics::counter::Counter;
@@ -137,29 +137,25 @@ impl Metrics {
         let metric = M::create();
         // The encoder appends `_total` and a full stop.
         let help = help.trim_end_matches('.');
-        self.lock()
+        self.0
+            .lock()
             .register(base.unwrap_or(name), help, metric.clone());
         metric
     }
 
     /// Adds a collector, which computes its values when metrics are read.
     pub fn register_collector(&self, collector: Box<dyn Collector>) {
-        self.lock().register_collector(collector);
+        self.0.lock().register_collector(collector);
     }
 
     /// All metrics as OpenMetrics text.
     pub fn encode(&self) -> String {
         let mut text = String::new();
-        let encoded = prometheus_client::encoding::text::encode(&mut text, &self.lock());
+        let encoded = prometheus_client::encoding::text::encode(&mut text, &self.0.lock());
         if let Err(error) = encoded {
             tracing::error!(%error, "metrics could not be written");
         }
         text
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Registry> {
-        // An interrupted registration leaves no partial metric.
-        self.0.lock()
     }
 }
 

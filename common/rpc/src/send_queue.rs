@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use eggs_proto::{Direction, Header, MessageKind};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
@@ -81,7 +81,7 @@ pub(crate) struct QueueClosed;
 impl SendQueue {
     /// Adds a frame.
     pub(crate) fn push(&self, frame: OutFrame) -> Result<(), QueueClosed> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.closed {
             return Err(QueueClosed);
         }
@@ -96,7 +96,7 @@ impl SendQueue {
 
     /// Removes a frame. Returns false if the writer has already taken it.
     pub(crate) fn withdraw(&self, request: u64) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let at = state.frames.iter().position(|f| f.request == request);
         at.is_some_and(|at| state.frames.remove(at).is_some())
     }
@@ -105,7 +105,7 @@ impl SendQueue {
     pub(crate) async fn take(&self, into: &mut Vec<OutFrame>) -> bool {
         loop {
             {
-                let mut state = self.lock();
+                let mut state = self.state.lock();
                 let mut bytes = 0;
                 while bytes < BATCH_BYTES {
                     let Some(frame) = state.frames.pop_front() else {
@@ -129,16 +129,11 @@ impl SendQueue {
 
     /// Closes the queue and returns the requests that were never sent.
     pub(crate) fn close(&self) -> Vec<u64> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.closed = true;
         let unsent = state.frames.drain(..).map(|f| f.request).collect();
         drop(state);
         self.wake.notify_one();
         unsent
-    }
-
-    fn lock(&self) -> MutexGuard<'_, QueueState> {
-        // A panic cannot leave the queue inconsistent.
-        self.state.lock()
     }
 }

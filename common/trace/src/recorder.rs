@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::{TraceId, TraceStep};
 use futures::FutureExt as _;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::TraceContext;
 
@@ -51,7 +51,7 @@ impl StepRecorder {
     /// Returns all steps so far as a tree, in the order in which they began.
     pub fn steps(&self) -> Vec<TraceStep> {
         let now = self.micros_at(Instant::now());
-        let steps = self.lock();
+        let steps = self.steps.lock();
         let mut parts: Vec<Vec<usize>> = vec![Vec::new(); steps.len()];
         let mut tops = Vec::new();
         for (index, recorded) in steps.iter().enumerate() {
@@ -85,7 +85,7 @@ impl StepRecorder {
 
     fn close(&self, index: usize, ended: Instant, failure: Option<String>) {
         let ended = self.micros_at(ended);
-        let recorded = &mut self.lock()[index];
+        let recorded = &mut self.steps.lock()[index];
         recorded.has_ended = true;
         recorded.step.took_us = ended.saturating_sub(recorded.step.began_us);
         recorded.step.failure = failure;
@@ -94,18 +94,13 @@ impl StepRecorder {
     fn micros_at(&self, time: Instant) -> u32 {
         micros(time.saturating_duration_since(self.began))
     }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<RecordedStep>> {
-        // A panic cannot leave the list inconsistent.
-        self.steps.lock()
-    }
 }
 
 impl StepParent {
     /// Adds a step and returns its index; `None` if a limit is reached.
     fn add(&self, name: String, began: Instant) -> Option<usize> {
         let began_us = self.recorder.micros_at(began);
-        let mut steps = self.recorder.lock();
+        let mut steps = self.recorder.steps.lock();
         let depth = self.index.map_or(0, |index| steps[index].step.depth + 1);
         if steps.len() >= self.recorder.steps_max || depth > DEPTH_MAX {
             return None;
@@ -171,7 +166,7 @@ impl OpenStep {
         let Some((recorder, index)) = &self.open else {
             return;
         };
-        let began_us = recorder.lock()[*index].step.began_us;
+        let began_us = recorder.steps.lock()[*index].step.began_us;
         let began = recorder.began + Duration::from_micros(began_us.into());
         let parent = self.context.parent.as_ref();
         if let Some(part) = parent.and_then(|parent| parent.add(name.to_owned(), began)) {
@@ -200,7 +195,7 @@ impl OpenStep {
         let now = recorder.micros_at(Instant::now());
         let ends = |step: &TraceStep| step.began_us.saturating_add(step.took_us);
         let took = answered.iter().map(ends).max().unwrap_or(0);
-        let mut steps = recorder.lock();
+        let mut steps = recorder.steps.lock();
         let (began, depth) = (steps[*index].step.began_us, steps[*index].step.depth + 1);
         let offset = began + now.saturating_sub(began).saturating_sub(took) / 2;
         // The last step of each level.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use eggs_proto::NodeId;
 use eggs_proto::registry::DiskPace;
 use eggs_registry_state::LatencyReport;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 /// Most disks in one command, well within a log entry. The others follow in the next command.
 const DISKS_MAX: usize = 16_000;
@@ -19,12 +19,12 @@ pub(crate) struct PendingLatencies(Mutex<BTreeMap<NodeId, Vec<DiskPace>>>);
 impl PendingLatencies {
     /// Stores the report of a registered process.
     pub(crate) fn put(&self, node: NodeId, disks: Vec<DiskPace>) {
-        self.lock().insert(node, disks);
+        self.0.lock().insert(node, disks);
     }
 
     /// Takes waiting reports, up to the size of one command.
     pub(crate) fn take(&self) -> Vec<LatencyReport> {
-        let mut waiting = self.lock();
+        let mut waiting = self.0.lock();
         let (mut taken, mut weight) = (Vec::new(), 0);
         while weight < DISKS_MAX {
             let Some((node, disks)) = waiting.pop_first() else {
@@ -38,12 +38,7 @@ impl PendingLatencies {
 
     /// Drops all reports, because another process leads.
     pub(crate) fn forget(&self) {
-        self.lock().clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Vec<DiskPace>>> {
-        // The map is consistent after every statement.
-        self.0.lock()
+        self.0.lock().clear();
     }
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use eggs_proto::NodeId;
 use eggs_registry_state::Beat;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// Most items in one observation: about a megabyte, well within a log entry.
@@ -29,7 +29,7 @@ struct HeartbeatBuffer {
 impl PendingHeartbeats {
     /// Stores the heartbeat of a registered process.
     pub(crate) fn put(&self, beat: Beat) {
-        let mut buffer = self.lock();
+        let mut buffer = self.buffer.lock();
         let has_changed = buffer
             .last_sent
             .get(&beat.node)
@@ -50,7 +50,7 @@ impl PendingHeartbeats {
     /// Takes the waiting heartbeats, in batches for one observation each. Returns at least one
     /// batch, which may be empty.
     pub(crate) fn take(&self) -> Vec<Vec<Beat>> {
-        let waiting = std::mem::take(&mut self.lock().waiting);
+        let waiting = std::mem::take(&mut self.buffer.lock().waiting);
         let mut portions = vec![Vec::new()];
         let mut weight = 0;
         for beat in waiting.into_values() {
@@ -69,7 +69,7 @@ impl PendingHeartbeats {
 
     /// Returns heartbeats that were not proposed. Newer ones take precedence.
     pub(crate) fn give_back(&self, beats: Vec<Beat>) {
-        let mut buffer = self.lock();
+        let mut buffer = self.buffer.lock();
         for beat in beats {
             buffer.waiting.entry(beat.node).or_insert(beat);
         }
@@ -77,12 +77,7 @@ impl PendingHeartbeats {
 
     /// Drops all heartbeats, because another process leads.
     pub(crate) fn forget(&self) {
-        *self.lock() = HeartbeatBuffer::default();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HeartbeatBuffer> {
-        // Both maps are consistent after every statement.
-        self.buffer.lock()
+        *self.buffer.lock() = HeartbeatBuffer::default();
     }
 }
 

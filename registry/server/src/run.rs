@@ -106,11 +106,6 @@ pub async fn start(config: Config) -> Result<Registry, RunError> {
 }
 
 impl Registry {
-    /// The address of the wire protocol.
-    pub fn rpc_address(&self) -> SocketAddr {
-        self.server.local_addr()
-    }
-
     /// The address of HTTP.
     pub fn http_address(&self) -> SocketAddr {
         self.http.local_addr()

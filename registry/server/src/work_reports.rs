@@ -1,4 +1,5 @@
-//! The progress that collectors report. Only the leader has it, in memory: they report every second.
+//! The progress that collectors report. Only the leader has it, in memory: they report every
+//! second.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

@@ -20,7 +20,7 @@ use eggs_proto::shard::{
     UnlinkFile,
 };
 use eggs_proto::{Attributes, InodeId, Name, Time};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
 use rustix::time::{ClockId, clock_gettime};
@@ -65,18 +65,14 @@ impl DirectoryLeases {
         }))
     }
 
-    fn lock(&self) -> MutexGuard<'_, LeaseState> {
-        self.0.lock()
-    }
-
     /// Returns the current client id.
     pub(crate) fn client(&self) -> u64 {
-        self.lock().client
+        self.0.lock().client
     }
 
     /// Drops all cached directories and takes a new client id.
     fn reset_identity(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.client = unused_number();
         state.cache = DirectoryCache::default();
     }
@@ -106,7 +102,7 @@ impl PendingChange<'_> {
     /// Updates the cache after a known outcome.
     fn end(&mut self, tell: impl Fn(&Name) -> NameState, at: Option<Time>) {
         self.is_over = true;
-        let mut state = self.leases.lock();
+        let mut state = self.leases.0.lock();
         if state.client != self.client {
             return; // the cache was dropped since then
         }
@@ -224,14 +220,14 @@ impl Inner {
             CdcOperation::Link { target, .. } => (vec![part(target)], None),
         };
         let gone = removed.map_or(RemovedDirectory::None, |entry| {
-            let state = self.leases.lock();
+            let state = self.leases.0.lock();
             state.cache.directory_at(now(), entry.dir, &entry.name)
         });
         self.begin(parts, gone)
     }
 
     fn begin(&self, parts: Vec<(InodeId, Vec<Name>)>, gone: RemovedDirectory) -> PendingChange<'_> {
-        let mut state = self.leases.lock();
+        let mut state = self.leases.0.lock();
         let parts = parts.into_iter().map(|(dir, names)| DirectoryChange {
             begun: state.cache.begin(dir, &names),
             dir,
@@ -258,7 +254,7 @@ impl Inner {
         deadline: Deadline,
     ) -> Option<Option<Dentry>> {
         self.need(dir, deadline).await;
-        let stands = self.leases.lock().cache.name(now(), dir, name);
+        let stands = self.leases.0.lock().cache.name(now(), dir, name);
         match stands {
             NameState::Free => Some(None),
             NameState::Inode(inode, created) if inode.is_directory() => {
@@ -280,12 +276,12 @@ impl Inner {
         deadline: Deadline,
     ) -> Option<Attributes> {
         self.need(dir, deadline).await;
-        self.leases.lock().cache.attributes(now(), dir)
+        self.leases.0.lock().cache.attributes(now(), dir)
     }
 
     /// Returns a stamp for a query whose answer goes into the cache. Call this before sending it.
     pub(crate) fn query_stamp(&self) -> QueryStamp {
-        self.leases.lock().cache.query_stamp()
+        self.leases.0.lock().cache.query_stamp()
     }
 
     /// Caches the dentry that the shard returned for a name.
@@ -298,13 +294,13 @@ impl Inner {
         let stands = found.map_or(NameState::Free, |dentry| {
             NameState::Inode(dentry.inode, dentry.created)
         });
-        let mut state = self.leases.lock();
+        let mut state = self.leases.0.lock();
         state.cache.learn_name(now(), place, query_stamp, stands);
     }
 
     /// Caches the attributes that the shard returned for a directory.
     pub(crate) fn learn_attributes(&self, query_stamp: QueryStamp, attributes: &Attributes) {
-        let mut state = self.leases.lock();
+        let mut state = self.leases.0.lock();
         state
             .cache
             .learn_attributes(now(), query_stamp, *attributes);
@@ -314,7 +310,7 @@ impl Inner {
     async fn need(&self, dir: InodeId, deadline: Deadline) {
         let asked = now();
         let (client, wanted) = {
-            let mut state = self.leases.lock();
+            let mut state = self.leases.0.lock();
             let wanted = state.cache.need(asked, dir);
             (state.client, wanted)
         };
@@ -355,7 +351,7 @@ struct LeaseAttempt<'a> {
 
 impl Drop for LeaseAttempt<'_> {
     fn drop(&mut self) {
-        let mut state = self.leases.lock();
+        let mut state = self.leases.0.lock();
         if state.client == self.client {
             let times = (self.asked, now());
             state.cache.answered(times, self.about, self.lease.take());

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use eggs_proto::PAGE_BYTES;
 use eggs_rpc::payload_buffer;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 
 /// The allocator handles smaller buffers well, in bytes.
@@ -58,7 +58,7 @@ impl BufferPool {
 
     /// Returns the smallest sufficient buffer, unless more than half of it would be unused.
     fn find(&self, len: usize) -> Option<BytesMut> {
-        let mut kept = self.lock();
+        let mut kept = self.0.lock();
         let fitting = kept
             .iter()
             .enumerate()
@@ -71,15 +71,11 @@ impl BufferPool {
 
     fn keep(&self, mut memory: BytesMut) {
         memory.clear();
-        let mut kept = self.lock();
+        let mut kept = self.0.lock();
         let sum: usize = kept.iter().map(BytesMut::capacity).sum();
         if sum + memory.capacity() <= KEPT_BYTES_MAX {
             kept.push(memory);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<BytesMut>> {
-        self.0.lock()
     }
 }
 
@@ -149,7 +145,7 @@ mod tests {
         let bytes = lease.into_bytes(memory);
         let part = bytes.slice(MIB..MIB + 5);
         drop(bytes);
-        assert!(pool.lock().is_empty(), "a part is in use");
+        assert!(pool.0.lock().is_empty(), "a part is in use");
         assert_eq!(part[..], [1; 5]);
         drop(part);
         // Uses only a part of the buffer, split in two. The whole buffer must return.
@@ -160,9 +156,9 @@ mod tests {
         second.resize(MIB, 3);
         memory.unsplit(second);
         drop(lease.into_bytes(memory));
-        assert!(pool.lock()[0].capacity() >= 3 * MIB);
+        assert!(pool.0.lock()[0].capacity() >= 3 * MIB);
         assert_eq!(at.align_offset(PAGE_BYTES), 0);
-        assert!(pool.lock()[0].is_empty());
+        assert!(pool.0.lock()[0].is_empty());
     }
 
     #[test]
@@ -175,7 +171,7 @@ mod tests {
             })
             .collect();
         drop(lent);
-        let kept: usize = pool.lock().iter().map(BytesMut::capacity).sum();
+        let kept: usize = pool.0.lock().iter().map(BytesMut::capacity).sum();
         assert!(
             (KEPT_BYTES_MAX - 4 * MIB..=KEPT_BYTES_MAX).contains(&kept),
             "{kept}"

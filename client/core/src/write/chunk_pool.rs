@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::PAGE_BYTES;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 
@@ -65,7 +65,7 @@ impl ChunkPool {
 
     /// Returns an empty chunk that holds the share.
     pub(super) fn chunk(self: &Arc<Self>, share: Option<BudgetShare>) -> Chunk {
-        let kept = self.lock().pop();
+        let kept = self.kept.lock().pop();
         let bytes = kept.unwrap_or_else(|| vec![0; ALLOCATED_BYTES].into_boxed_slice());
         Chunk {
             start: bytes.as_ptr().align_offset(PAGE_BYTES),
@@ -91,10 +91,6 @@ impl ChunkPool {
             chunks: self.clone(),
             _share: None,
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Box<[u8]>>> {
-        self.kept.lock()
     }
 }
 
@@ -132,7 +128,7 @@ impl AsRef<[u8]> for Chunk {
 impl Drop for Chunk {
     fn drop(&mut self) {
         let bytes = std::mem::take(&mut self.bytes);
-        let mut kept = self.chunks.lock();
+        let mut kept = self.chunks.kept.lock();
         if bytes.len() == ALLOCATED_BYTES && kept.len() < KEPT_MAX {
             kept.push(bytes);
         }
@@ -180,8 +176,14 @@ mod tests {
         drop(again);
         let many: Vec<_> = (0..2 * KEPT_MAX).map(|_| chunks.chunk(None)).collect();
         drop(many);
-        assert_eq!(chunks.lock().len(), KEPT_MAX);
+        assert_eq!(chunks.kept.lock().len(), KEPT_MAX);
         drop((0..10).map(|_| chunks.filled(100)).collect::<Vec<_>>());
-        assert!(chunks.lock().iter().all(|kept| kept.len() == CHUNK_BYTES));
+        assert!(
+            chunks
+                .kept
+                .lock()
+                .iter()
+                .all(|kept| kept.len() == CHUNK_BYTES)
+        );
     }
 }

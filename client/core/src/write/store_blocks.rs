@@ -122,8 +122,8 @@ enum WriteOutcome {
 impl ExtentStore<'_> {
     /// Stores one block, on another service if the first one fails.
     ///
-    /// If no other service can take the block, and the extent needs it, this waits for the first one:
-    /// its server may be restarting.
+    /// If no other service can take the block, and the extent needs it, this waits for the first
+    /// one: its server may be restarting.
     async fn block(
         &self,
         mut place: PlacedBlock,
@@ -211,9 +211,9 @@ impl ExtentStore<'_> {
     /// Asks the shard for another service for one block.
     ///
     /// This invalidates proofs of the old placement. If no service remains, the extent does without
-    /// the block, and this returns `None`. So without a spare domain the client excludes only failed
-    /// services, not slow ones. If the extent needs the block, the shard refuses with `NoSpace` and
-    /// changes nothing.
+    /// the block, and this returns `None`. So without a spare domain the client excludes only
+    /// failed services, not slow ones. If the extent needs the block, the shard refuses with
+    /// `NoSpace` and changes nothing.
     async fn replace(
         &self,
         index: u8,

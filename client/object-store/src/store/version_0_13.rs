@@ -1,4 +1,5 @@
-//! The trait of `object_store` 0.13. Each call converts its arguments and goes to the current trait.
+//! The trait of `object_store` 0.13. Each call converts its arguments and goes to the current
+//! trait.
 
 use std::ops::Range;
 

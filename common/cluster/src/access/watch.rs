@@ -10,7 +10,7 @@ use eggs_proto::{
     AccessDenial, AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, DEPTH_MAX,
     InodeId, Policy, PolicyKind, Refusal, Time,
 };
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{AccessNeed, AuditLog};
@@ -132,14 +132,14 @@ impl AccessWatch {
     ) -> Result<bool, GroupError> {
         let since = self.now().saturating_sub(stale);
         loop {
-            let below = is_below(&self.lock(), dir, since, &is_root);
+            let below = is_below(&self.parents.lock(), dir, since, &is_root);
             let query = match below {
                 Ok(verdict) => return Ok(verdict),
                 Err(query) => query,
             };
             let now = self.now(); // before the question, because the answer may be as old
             let answer = self.cluster.ask_shard(&query, deadline).await?;
-            self.lock().note(&query, &answer, now);
+            self.parents.lock().note(&query, &answer, now);
         }
     }
 
@@ -225,10 +225,6 @@ impl AccessWatch {
 
     fn now(&self) -> Duration {
         self.began.elapsed()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ParentView> {
-        self.parents.lock()
     }
 }
 

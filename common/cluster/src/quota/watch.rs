@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use eggs_proto::shard::ShardQuery;
 use eggs_proto::{InodeId, Quota, QuotaUse};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
@@ -84,7 +84,7 @@ impl QuotaWatch {
         let deadline = Deadline::after(PATIENCE);
         let since = self.now().saturating_sub(FRESH);
         loop {
-            let next = check.next(&self.lock().view, &map.quotas, since);
+            let next = check.next(&self.state.lock().view, &map.quotas, since);
             let query = match next {
                 Ok(verdict) => return verdict,
                 Err(query) => query,
@@ -92,7 +92,7 @@ impl QuotaWatch {
             match self.cluster.ask_shard(&query, deadline).await {
                 Ok(answer) => {
                     let now = self.now();
-                    check.note(&mut self.lock().view, (query, answer), now);
+                    check.note(&mut self.state.lock().view, (query, answer), now);
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot check a quota");
@@ -124,7 +124,7 @@ impl QuotaWatch {
         look: impl Fn(&QuotaView, Duration) -> Result<T, ShardQuery>,
     ) -> Option<T> {
         let now = self.now();
-        let state = self.lock();
+        let state = self.state.lock();
         if let Ok(fresh) = look(&state.view, now.saturating_sub(FRESH)) {
             return Some(fresh);
         }
@@ -138,7 +138,7 @@ impl QuotaWatch {
 
     /// Refreshes the quotas of a directory in the background, unless that is happening already.
     fn refresh(&self, dir: InodeId) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.refreshed.len() >= REFRESHES_MAX || !state.refreshed.insert(dir) {
             return;
         }
@@ -150,7 +150,7 @@ impl QuotaWatch {
             if let Err(error) = this.fetch(&map.quotas, dir, deadline).await {
                 tracing::debug!(%error, %dir, "cannot refresh the quotas of a directory");
             }
-            this.lock().refreshed.remove(&dir);
+            this.state.lock().refreshed.remove(&dir);
         });
     }
 
@@ -162,22 +162,18 @@ impl QuotaWatch {
     ) -> Result<Vec<QuotaUse>, GroupError> {
         let since = self.now().saturating_sub(FRESH);
         loop {
-            let next = self.lock().view.above(quotas, dir, since);
+            let next = self.state.lock().view.above(quotas, dir, since);
             let query = match next {
                 Ok(found) => return Ok(found),
                 Err(query) => query,
             };
             let answer = self.cluster.ask_shard(&query, deadline).await?;
             let now = self.now();
-            self.lock().view.note(&query, &answer, now);
+            self.state.lock().view.note(&query, &answer, now);
         }
     }
 
     fn now(&self) -> Duration {
         self.began.elapsed()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, WatchState> {
-        self.state.lock()
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -40,7 +40,7 @@ impl PendingCalls {
         now: Instant,
     ) -> (u64, oneshot::Receiver<CallOutcome>) {
         let (reply_to, receiver) = oneshot::channel();
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let request = state.next;
         state.next += 1;
         state
@@ -52,13 +52,13 @@ impl PendingCalls {
 
     /// Removes a request whose caller stopped waiting.
     pub(super) fn forget(&self, request: u64) {
-        let forgotten = self.lock().waiting.remove(&request);
+        let forgotten = self.0.lock().waiting.remove(&request);
         drop(forgotten); // frees its memory outside the lock
     }
 
     /// Removes and returns the call whose reply has started to arrive.
     pub(super) fn answered(&self, request: u64, now: Instant) -> Option<WaitingCall> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let waiter = state.waiting.remove(&request);
         state.silent_since = (!state.waiting.is_empty()).then_some(now);
         waiter
@@ -66,7 +66,7 @@ impl PendingCalls {
 
     /// Fails all waiting calls after the connection closed. Requests in `unsent` never left.
     pub(super) fn fail_all(&self, unsent: &[u64]) {
-        let waiting = std::mem::take(&mut self.lock().waiting);
+        let waiting = std::mem::take(&mut self.0.lock().waiting);
         for (request, waiter) in waiting {
             let delivery = if unsent.contains(&request) {
                 Delivery::NotExecuted
@@ -80,22 +80,18 @@ impl PendingCalls {
 
     /// Returns true if calls have been waiting this long without a sign of life.
     pub(super) fn silent_for(&self, limit: Duration) -> bool {
-        self.lock()
+        self.0
+            .lock()
             .silent_since
             .is_some_and(|since| since.elapsed() >= limit)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.lock().waiting.is_empty()
+        self.0.lock().waiting.is_empty()
     }
 
     /// Returns a number that changes with every request.
     pub(super) fn activity(&self) -> u64 {
-        self.lock().next
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PendingState> {
-        // A panic cannot leave the state inconsistent.
-        self.0.lock()
+        self.0.lock().next
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use super::ConnectionConfig;
@@ -45,7 +45,7 @@ impl PooledConnection {
 
     /// Returns the connection, if it is open.
     pub(super) fn open(&self) -> Option<Arc<ClientConnection>> {
-        match &*self.lock() {
+        match &*self.state.lock() {
             ConnectionState::Open(connection) if !connection.is_closed() => {
                 Some(connection.clone())
             }
@@ -58,7 +58,7 @@ impl PooledConnection {
 
     /// Joins the current attempt to connect, or starts one.
     pub(super) fn connect(self: &Arc<Self>) -> SharedAttempt {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         match &*state {
             ConnectionState::Connecting(connecting) => return connecting.clone(),
             ConnectionState::Open(connection) if !connection.is_closed() => {
@@ -89,7 +89,7 @@ impl PooledConnection {
 
     /// Replaces a silent connection for new requests. Earlier requests may still get their replies.
     pub(super) fn retire(&self, silent: &Arc<ClientConnection>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let ConnectionState::Open(connection) = &*state {
             if Arc::ptr_eq(connection, silent) {
                 tracing::info!(address = %self.address, "connection is silent, replacing it");
@@ -101,7 +101,7 @@ impl PooledConnection {
 
     /// Closes the slot for good.
     pub(super) fn close(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let ConnectionState::Open(connection) = &*state {
             connection.close();
         }
@@ -109,7 +109,7 @@ impl PooledConnection {
     }
 
     fn settle(&self, result: &Result<Arc<ClientConnection>, RpcError>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         match (&*state, result) {
             (ConnectionState::Closed, Ok(connection)) => connection.close(),
             (ConnectionState::Closed, Err(_)) => {}
@@ -171,10 +171,5 @@ impl PooledConnection {
         };
         let source = Arc::new(source);
         RpcError::Connect { address, source }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ConnectionState> {
-        // A panic cannot leave the state inconsistent.
-        self.state.lock()
     }
 }

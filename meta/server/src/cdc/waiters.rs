@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use eggs_cdc::TransactionOutcome;
 use eggs_proto::RequestId;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// Waiting clients by request id. A client that retries while it waits has several entries.
@@ -24,7 +24,7 @@ impl OutcomeWaiters {
     /// Adds a waiting client. This must happen before the transaction can end.
     pub fn join(&self, request: RequestId) -> PendingOutcome<'_> {
         let (sender, outcome) = oneshot::channel();
-        self.lock().entry(request).or_default().push(sender);
+        self.waiting.lock().entry(request).or_default().push(sender);
         PendingOutcome {
             waiters: self,
             request,
@@ -34,19 +34,14 @@ impl OutcomeWaiters {
 
     /// Sends the outcome to all clients that wait for it.
     pub fn send_outcome(&self, request: RequestId, outcome: &TransactionOutcome) {
-        for sender in self.lock().remove(&request).unwrap_or_default() {
+        for sender in self.waiting.lock().remove(&request).unwrap_or_default() {
             let _ = sender.send(outcome.clone()); // a client that has left will ask again
         }
     }
 
     /// Ends all waits, because another server leads now.
     pub fn dismiss(&self) {
-        self.lock().clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<RequestId, Vec<oneshot::Sender<TransactionOutcome>>>> {
-        // Each change of the map is a single call, so it stays consistent after a panic.
-        self.waiting.lock()
+        self.waiting.lock().clear();
     }
 }
 
@@ -60,7 +55,7 @@ impl PendingOutcome<'_> {
 impl Drop for PendingOutcome<'_> {
     fn drop(&mut self) {
         self.outcome.close();
-        let mut waiting = self.waiters.lock();
+        let mut waiting = self.waiters.waiting.lock();
         if let Some(senders) = waiting.get_mut(&self.request) {
             senders.retain(|sender| !sender.is_closed());
             if senders.is_empty() {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::GroupId;
 use eggs_proto::meta::StateDigest;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use crate::storage::state::{GroupView, StateDb};
 
@@ -33,20 +33,16 @@ pub(crate) struct DigestStore {
 }
 
 impl DigestStore {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, GroupDigest>> {
-        self.made.lock()
-    }
-
     /// The digest for a system entry, if it is finished.
     pub(crate) fn of(&self, group: GroupId, id: u64) -> Option<StateDigest> {
-        let made = self.lock();
+        let made = self.made.lock();
         let made = made.get(&group)?;
         (made.id == id).then(|| made.digest.clone())
     }
 
     /// Duration of the group's last digest.
     pub(crate) fn took(&self, group: GroupId) -> Duration {
-        let made = self.lock();
+        let made = self.made.lock();
         made.get(&group).map_or(Duration::ZERO, |made| made.took)
     }
 
@@ -71,7 +67,9 @@ impl DigestStore {
                 Ok(tables) => {
                     let digest = StateDigest { index, tables };
                     let took = began.elapsed();
-                    this.lock().insert(group, GroupDigest { id, digest, took });
+                    this.made
+                        .lock()
+                        .insert(group, GroupDigest { id, digest, took });
                 }
                 Err(fault) => {
                     tracing::warn!(%group, %fault, "cannot compute the digest of the state")

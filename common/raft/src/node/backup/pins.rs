@@ -15,7 +15,7 @@ use eggs_machine::Fault;
 use eggs_proto::image::{PieceId, StateKey};
 use eggs_proto::meta::{PinnedGroup, StatePiece};
 use eggs_proto::{CallError, CallResult, GroupId};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::storage::state::{GroupView, StateDb};
@@ -48,10 +48,6 @@ struct PinnedState {
 }
 
 impl PinnedStates {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, PinnedState>> {
-        self.kept.lock()
-    }
-
     /// Pins the current state of these groups.
     pub(crate) async fn pin(
         self: &Arc<Self>,
@@ -62,7 +58,7 @@ impl PinnedStates {
         let (asks, asked) = sync_channel(WAITING_MAX);
         let serial = self.made.fetch_add(1, Ordering::Relaxed);
         {
-            let mut pins = self.lock();
+            let mut pins = self.kept.lock();
             if pins.len() >= PINS_MAX && !pins.contains_key(&pin) {
                 return Err(CallError::Overloaded);
             }
@@ -78,7 +74,7 @@ impl PinnedStates {
             let _ = held.send(describe(&views)); // the client may have given up
             serve(&views, &asked);
             // A newer pin may have the same name.
-            let mut pins = this.lock();
+            let mut pins = this.kept.lock();
             if pins.get(&pin).is_some_and(|known| known.serial == serial) {
                 pins.remove(&pin);
             }
@@ -101,7 +97,7 @@ impl PinnedStates {
         group: GroupId,
         (after, known): (Option<StateKey>, Option<PieceId>),
     ) -> CallResult<StatePiece> {
-        let asks = self.lock().get(&pin).map(|pin| pin.asks.clone());
+        let asks = self.kept.lock().get(&pin).map(|pin| pin.asks.clone());
         let asks = asks.ok_or_else(gone)?;
         let (answer, answered) = oneshot::channel();
         let ask = PieceRequest {
@@ -121,7 +117,7 @@ impl PinnedStates {
 
     /// Releases a pin.
     pub(crate) fn unpin(&self, pin: u64) {
-        self.lock().remove(&pin); // the thread ends with its last sender
+        self.kept.lock().remove(&pin); // the thread ends with its last sender
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_proto::NodeId;
 use eggs_proto::registry::{SpaceLevel, SpaceReport};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::space_level;
@@ -39,32 +39,30 @@ impl PeerSpace {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, KnownSpace> {
-        // Each statement leaves the value consistent, so a poisoned lock is safe.
-        self.known.lock()
-    }
-
     /// The space of this process's own disk.
     pub(crate) fn own(&self) -> SpaceReport {
-        self.lock().own
+        self.known.lock().own
     }
 
     pub(super) fn set_own(&self, report: SpaceReport) {
-        self.lock().own = report;
+        self.known.lock().own = report;
     }
 
     pub(super) fn heard(&self, peer: NodeId, level: SpaceLevel, at: Instant) {
-        self.lock().peers.insert(peer, PeerReport { level, at });
+        self.known
+            .lock()
+            .peers
+            .insert(peer, PeerReport { level, at });
     }
 
     /// True if the process is known to have ample space, or has never answered.
     pub(crate) fn is_ample(&self, node: NodeId, now: Instant) -> bool {
-        self.level(&self.lock(), node, now) == SpaceLevel::Ample
+        self.level(&self.known.lock(), node, now) == SpaceLevel::Ample
     }
 
     /// True if all known processes have ample space, so that every group has it, too.
     pub(crate) fn is_ample_everywhere(&self, now: Instant) -> bool {
-        let known = self.lock();
+        let known = self.known.lock();
         let mut nodes = known.peers.keys().chain([&self.node]);
         nodes.all(|node| self.level(&known, *node, now) == SpaceLevel::Ample)
     }
@@ -75,7 +73,7 @@ impl PeerSpace {
         voters: impl Iterator<Item = &'a NodeId>,
         now: Instant,
     ) -> SpaceLevel {
-        let known = self.lock();
+        let known = self.known.lock();
         space_level::of_group(voters.map(|voter| self.level(&known, *voter, now)))
     }
 
