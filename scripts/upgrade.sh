@@ -7,7 +7,7 @@ rounds=$1
 revision=${2:-}
 target=${CARGO_TARGET_DIR:?}
 ours=$target/upgrade/ours
-programs='eggsshuckle eggsshard eggscdc eggsblocks eggsgc'
+programs='eggsshuckle eggsshard eggscdc eggsblocks eggsgc eggscli eggsfuse'
 
 # Copies the servers of a build: keep FROM TO.
 keep() {
@@ -19,7 +19,7 @@ keep "$target/release" "$ours"
 if [ -n "$revision" ]; then
     commit=$(git rev-parse --verify "$revision^{commit}")
     other=$target/upgrade/$commit
-    if [ ! -x "$other/eggsgc" ]; then
+    if [ ! -x "$other/eggscli" ]; then
         tree=$(mktemp -d)
         trap 'git worktree remove --force "$tree"' EXIT
         git worktree add --detach "$tree" "$commit"

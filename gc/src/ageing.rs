@@ -3,6 +3,7 @@
 //! **Invariant:** a round may stop anywhere. Blocks move with the steps of healing, so an extent
 //! keeps its redundancy. The next round finds the rest by the classes of their disks.
 
+use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
@@ -12,10 +13,15 @@ use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, Time};
 use crate::control::WorkControl;
 use crate::heal::HealStats;
 use crate::healer::{ScrubCluster, extent_at, extents, files};
-use crate::planning::AgeingStep;
+use crate::planning::{AgeingStep, blocks_of};
+use crate::position_file::PositionFile;
 
 /// Directories or files per query.
 const PAGE: u32 = 1024;
+/// A shorter round is simply repeated after a restart.
+const SAVE_AFTER: Duration = Duration::from_secs(10);
+
+const NO_ROOM: &str = "too few failure domains have hard disks with room: see `eggscli disk list`";
 
 /// One walk through the directories of this collector's shards.
 pub(crate) struct AgeingRound<'a, H> {
@@ -23,6 +29,8 @@ pub(crate) struct AgeingRound<'a, H> {
     healer: &'a H,
     work: &'a WorkControl,
     stats: HealStats,
+    /// Bytes of extents that could not move.
+    stuck: u64,
     /// Time spent on moving blocks.
     moving: Duration,
 }
@@ -34,22 +42,40 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             healer,
             work,
             stats: HealStats::default(),
+            stuck: 0,
             moving: Duration::ZERO,
         }
     }
 
-    /// Moves all files that are due. Returns how long the search for them took.
-    pub(crate) async fn run(mut self) -> Duration {
+    /// Moves all files that are due, beginning with the shard at which the last round was stopped.
+    /// Returns how long the search for them took.
+    pub(crate) async fn run(mut self, position: &PositionFile) -> Duration {
         let (began, healer) = (Instant::now(), self.healer);
         let now = healer
             .current_map()
             .await
             .unwrap_or_else(|_| healer.map())
             .time;
-        for shard in ShardId::all().filter(|shard| healer.is_mine(*shard)) {
+        let first = position.load();
+        for shard in ShardId::all()
+            .skip(first)
+            .filter(|shard| healer.is_mine(*shard))
+        {
             let result = self.visit_shard(shard, now).await;
-            self.note(result);
+            self.note(shard, result);
+            if began.elapsed() > SAVE_AFTER {
+                position.save(usize::from(shard.0) + 1);
+            }
         }
+        position.save(0);
+        // A part of a round does not know of the rest.
+        self.work.stuck.update(|old| {
+            if first == 0 {
+                self.stuck
+            } else {
+                old.max(self.stuck)
+            }
+        });
         let HealStats {
             blocks,
             bytes,
@@ -67,10 +93,10 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     }
 
     /// One failure must not keep other files on flash.
-    fn note(&mut self, result: Result<(), ClientError>) {
+    fn note(&mut self, place: impl Display, result: Result<(), ClientError>) {
         match result {
             Ok(()) | Err(ClientError::Refused(Refusal::NotFound | Refusal::Changed)) => {}
-            Err(error) => self.stats.fail(error),
+            Err(error) => self.stats.fail(format!("{place}: {error}")),
         }
     }
 
@@ -81,7 +107,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             let (page, more) = files(self.healer, shard, query).await?;
             for dir in &page {
                 let result = self.visit_directory(*dir, now).await;
-                self.note(result);
+                self.note(dir, result);
             }
             after = page.last().copied().filter(|_| more);
             if after.is_none() {
@@ -104,7 +130,8 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             {
                 let has_blocks = file.inode.kind() == InodeKind::File && file.physical_bytes > 0;
                 if has_blocks && file.created <= newest {
-                    self.move_file(file.inode).await?;
+                    let result = self.move_file(file.inode).await;
+                    self.note(file.inode, result);
                 }
             }
             after = page.cursor().filter(|_| page.more);
@@ -120,23 +147,29 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             let (page, more) = extents(self.healer, file, offset).await?;
             next = page.last().map(Extent::end).filter(|_| more);
             for extent in page {
-                let began = Instant::now();
+                let (began, size, failures) = (Instant::now(), extent.size, self.stats.failures);
                 let result = self.move_extent(file, extent).await;
-                self.note(result);
+                if result.is_err() {
+                    self.work.limit.take(size).await; // it may have read its blocks
+                }
+                self.note(file, result);
+                if self.stats.failures > failures {
+                    self.stuck += size;
+                }
                 self.moving += began.elapsed();
             }
         }
         Ok(())
     }
 
-    /// Each step that succeeds leaves less to do, so the loop ends.
+    /// Takes at most one step for each block. A shard with a newer map may put one on flash again.
     async fn move_extent(&mut self, file: InodeId, mut extent: Extent) -> Result<(), ClientError> {
         let offset = extent.offset;
-        loop {
+        for _ in 0..=blocks_of(&extent).len() {
             match AgeingStep::of(&self.healer.map(), &extent) {
                 AgeingStep::Done => return Ok(()),
                 AgeingStep::NoRoom => {
-                    self.stats.fail("too few failure domains have hard disks with room: see `eggscli disk list`");
+                    self.stats.fail(format!("{file}: {NO_ROOM}"));
                     return Ok(());
                 }
                 AgeingStep::Assign => {
@@ -158,5 +191,6 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 .await?
                 .ok_or(Refusal::Changed)?;
         }
+        Ok(())
     }
 }

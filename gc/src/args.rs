@@ -37,8 +37,8 @@ pub struct Args {
     /// MB per second for moving blocks to emptier disks, and old files to HDD; 0 turns both off
     #[arg(long, default_value_t = 50)]
     pub balance_mb_per_s: u64,
-    /// Seconds between rounds of balancing. Moved blocks must be erased meanwhile, which takes up to
-    /// six minutes
+    /// Seconds between rounds of balancing. Moved blocks must be erased meanwhile, which takes up
+    /// to six minutes
     #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub balance_every_s: u64,
     /// Milliseconds between questions to block services for damage that readers met
@@ -48,7 +48,7 @@ pub struct Args {
     #[arg(long, default_value_t = 10)]
     pub scrub_mb_per_s: u64,
     /// Hours between the beginnings of two scrubs of everything
-    #[arg(long, default_value_t = 168.0)]
+    #[arg(long, default_value_t = 168.0, value_parser = parse_hours)]
     pub scrub_every_h: f64,
     /// Address for metrics and health over HTTP; also the address that the registry shows
     #[arg(long, default_value = "127.0.0.1:0")]
@@ -56,6 +56,14 @@ pub struct Args {
     /// How to write the log: `text` or `json`
     #[arg(long, default_value_t)]
     pub log_format: LogFormat,
+}
+
+fn parse_hours(text: &str) -> Result<f64, &'static str> {
+    let hours = text
+        .parse()
+        .ok()
+        .filter(|hours| (0.0..=1e6).contains(hours));
+    hours.ok_or("give a number from 0 to 1000000")
 }
 
 impl Args {

@@ -3,18 +3,19 @@
 use std::time::{Duration, Instant, SystemTime};
 
 use eggs_client::Client;
-use eggs_proto::work::WorkKind;
+use eggs_proto::Feature;
 
 use crate::Args;
 use crate::ageing::AgeingRound;
 use crate::balance;
-use crate::control::{WorkControl, WorkControls};
+use crate::control::WorkControl;
 use crate::heal;
 use crate::healer::RemoteHealCluster;
 use crate::metrics::{GcMetrics, timestamp};
 use crate::planning::RecentAttempts;
+use crate::position_file::PositionFile;
 use crate::reported;
-use crate::scrub::{PositionFile, ScrubPosition, bytes_from, scrub_batch};
+use crate::scrub::{ScrubPosition, bytes_from, scrub_batch};
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -34,10 +35,10 @@ pub(crate) async fn heal_loop(
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let patience = Duration::from_secs(args.heal_after_s);
     let interval = Duration::from_millis(args.heal_interval_ms);
-    let mut complained = false;
+    let (mut memory, mut complained) = (heal::HealMemory::default(), false);
     loop {
         let began = Instant::now();
-        let stats = heal::pass(&healer, patience).await;
+        let stats = heal::pass(&healer, patience, &mut memory).await;
         metrics.healed(&stats);
         if stats.blocks > 0 {
             let took_ms = began.elapsed().as_millis() as u64;
@@ -85,42 +86,35 @@ pub(crate) async fn heal_reported_loop(
 }
 
 /// Waits for the next round of moving blocks.
-async fn wait_to_move(args: &Args, all: &WorkControls) {
-    let repair = all.of(WorkKind::Repair);
-    loop {
-        let repaired = repair.bytes.get();
-        tokio::time::sleep(Duration::from_secs(args.balance_every_s)).await;
-        // Repair comes first, unless it is stuck: it may wait for the space that moving frees.
-        let is_repairing = repair.left.get() > 0 && repair.bytes.get() > repaired;
-        // Without collection, a disk would give away more and stay as full.
-        if !is_repairing && !all.of(WorkKind::Collect).is_paused() {
-            return;
-        }
-    }
+async fn wait_to_move(args: &Args, work: &WorkControl) {
+    tokio::time::sleep(Duration::from_secs(args.balance_every_s)).await;
+    work.give_way().await;
 }
 
-pub(crate) async fn ageing_loop(client: &Client, args: &Args, all: &WorkControls) {
+pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl) {
     if args.balance_mb_per_s == 0 {
         return;
     }
-    let work = all.of(WorkKind::Balance);
     let healer = RemoteHealCluster::new(client, args.node(), work);
     loop {
-        wait_to_move(args, all).await;
-        let searched = Box::pin(AgeingRound::new(client, &healer, work).run()).await;
+        wait_to_move(args, work).await;
+        if !client.map().level.permits(&Feature::AGEING) {
+            continue;
+        }
+        let file = PositionFile::new(&args.dir, "ageing");
+        let searched = Box::pin(AgeingRound::new(client, &healer, work).run(&file)).await;
         tokio::time::sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX)).await;
     }
 }
 
-pub(crate) async fn balance_loop(client: &Client, args: &Args, all: &WorkControls) {
+pub(crate) async fn balance_loop(client: &Client, args: &Args, work: &WorkControl) {
     if args.balance_mb_per_s == 0 {
         return;
     }
-    let work = all.of(WorkKind::Balance);
     let healer = RemoteHealCluster::new(client, args.node(), work);
     loop {
         work.left.set(0);
-        wait_to_move(args, all).await;
+        wait_to_move(args, work).await;
         let round = Box::pin(balance::round(client, &healer, work));
         if let Ok(Err(error)) = tokio::time::timeout(BALANCE_ROUND_MAX, round).await {
             tracing::warn!(%error, "a round of balancing was incomplete");
@@ -138,19 +132,17 @@ pub(crate) async fn scrub_loop(
         return;
     }
     let healer = RemoteHealCluster::new(client, args.node(), work);
-    let file = PositionFile::in_directory(&args.dir);
-    let mut position = file.load();
+    let file = PositionFile::new(&args.dir, "scrub");
+    let mut position: ScrubPosition = file.load();
     metrics.scrub_finished.set(position.finished);
-    let every = Duration::from_secs_f64(args.scrub_every_h.clamp(0.0, 1e6) * 3600.0);
+    let every = Duration::from_secs_f64(args.scrub_every_h * 3600.0);
     let mut began = Instant::now();
     work.left.set(bytes_from(&healer, position).await);
     loop {
-        match scrub_batch(&healer, position, work, &|stats| metrics.scrubbed(&stats)).await {
-            Ok(next) => position = next,
-            Err(error) => {
-                tracing::debug!(%error, "a part of the scrub failed; trying again");
-                tokio::time::sleep(RETRY_PAUSE).await;
-            }
+        let count = |stats| metrics.scrubbed(&stats);
+        if let Err(error) = scrub_batch(&healer, &mut position, work, &count).await {
+            tracing::debug!(%error, "a part of the scrub failed; trying again");
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
         if position.is_end() {
             position = ScrubPosition {

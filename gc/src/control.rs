@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::registry::RegistryRequest;
-use eggs_proto::work::{WorkKind, WorkStatus};
+use eggs_proto::work::{WorkKind, WorkProgress, WorkStatus};
 use eggs_proto::{NodeId, Refusal};
 use eggs_rpc::TokenBucket;
 use tokio::sync::watch;
@@ -27,8 +27,12 @@ pub(crate) struct WorkControl {
     pub(crate) limit: TokenBucket,
     /// The work begins paused, so that a restart does not break the pause of an operator.
     paused: watch::Sender<bool>,
+    /// True while more urgent work runs. Unlike a pause, this keeps the position.
+    gives_way: watch::Sender<bool>,
+    /// Work that the last round could not do. It counts as left.
+    pub(crate) stuck: Cell<u64>,
     /// All bytes so far.
-    pub(crate) bytes: Cell<u64>,
+    bytes: Cell<u64>,
     /// See [`eggs_proto::work::WorkProgress::left`].
     pub(crate) left: Cell<u64>,
     history: RefCell<ProgressHistory>,
@@ -41,14 +45,23 @@ impl WorkControl {
             default_rate: (mb_per_second > 0).then(|| mb_per_second.saturating_mul(1_000_000)),
             limit: TokenBucket::default(),
             paused: watch::Sender::new(true),
+            gives_way: watch::Sender::new(false),
+            stuck: Cell::default(),
             bytes: Cell::default(),
             left: Cell::default(),
             history: RefCell::default(),
         }
     }
 
-    /// Waits for the limit, and counts the bytes.
+    /// Waits while more urgent work runs.
+    pub(crate) async fn give_way(&self) {
+        let mut gives_way = self.gives_way.subscribe();
+        drop(gives_way.wait_for(|gives_way| !gives_way).await); // `self` keeps it open
+    }
+
+    /// Waits for more urgent work and for the limit, and counts the bytes.
     pub(crate) async fn transfer(&self, bytes: u64) {
+        self.give_way().await;
         self.limit.take(bytes).await;
         self.count(bytes);
     }
@@ -62,7 +75,7 @@ impl WorkControl {
         self.left.set(self.left.get().saturating_sub(done));
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
+    fn is_paused(&self) -> bool {
         *self.paused.borrow()
     }
 
@@ -114,7 +127,7 @@ impl WorkControls {
                 let sample = WorkSample {
                     at: began.elapsed(),
                     bytes: work.bytes.get(),
-                    left: work.left.get(),
+                    left: work.left.get().saturating_add(work.stuck.get()),
                 };
                 let progress = work.history.borrow_mut().note(sample);
                 metrics.progressed(kind, &progress);
@@ -133,8 +146,18 @@ impl WorkControls {
                 Err(ClientError::Refused(Refusal::Unsupported)) => self.obey(&[]), // an older registry
                 Err(error) => tracing::debug!(%error, "the progress was not reported"),
             }
+            self.rank(&progress[WorkKind::Repair as usize].1);
             tokio::time::sleep(REPORT_EVERY).await;
         }
+    }
+
+    /// Stops and continues the moving of blocks.
+    fn rank(&self, repair: &WorkProgress) {
+        // Repair comes first, unless it is stuck: it may wait for the space that moving frees.
+        let is_repairing = repair.left > 0 && repair.bytes_per_second > 0;
+        // Without collection, a disk would give away more and stay as full.
+        let waits = is_repairing || self.of(WorkKind::Collect).is_paused();
+        self.of(WorkKind::Balance).gives_way.send_replace(waits);
     }
 
     fn obey(&self, all: &[WorkStatus]) {
@@ -142,5 +165,31 @@ impl WorkControls {
             self.of(kind)
                 .obey(all.iter().find(|status| status.kind == kind));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn blocks_do_not_move_while_repair_makes_progress() {
+        let all = WorkControls(WorkKind::ALL.map(|_| WorkControl::new(0)));
+        let moves = |(left, bytes_per_second)| {
+            all.rank(&WorkProgress {
+                left,
+                bytes_per_second,
+                seconds_left: None,
+            });
+            all.of(WorkKind::Balance)
+                .transfer(1)
+                .now_or_never()
+                .is_some()
+        };
+        assert!(!moves((0, 0)), "collection is paused");
+        all.obey(&[]);
+        assert_eq!([(5, 1), (5, 0), (0, 1)].map(moves), [false, true, true]);
     }
 }

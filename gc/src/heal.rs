@@ -2,8 +2,9 @@
 //! abandoned services.
 //!
 //! Extents that lost blocks on several disks come first. The pass finds them in the lists of files
-//! that each shard has for each disk, without reading any other extent. The others have the order
-//! of [`LostServices`]. If much is lost, a pass ends early. So the next one notices further losses.
+//! that each shard has for each disk, without reading any other extent. The others follow in
+//! sweeps, by their *margin*: the number of further losses that they survive. Drained disks come
+//! last. If much is lost, a pass ends early. So the next one notices further losses.
 //!
 //! **Invariant:** [`planning`](crate::planning) decides which blocks to heal, and how many at once.
 //! Healing an extent may stop after any request.
@@ -92,8 +93,16 @@ impl AddAssign for HealStats {
     }
 }
 
+/// Where a pass has ended early. The next one need not search for smaller margins again.
+#[derive(Debug, Default)]
+pub struct HealMemory(Option<(LostServices, RepairShare, u8)>);
+
 /// Heals lost blocks of this collector's files. A disk is lost after it was silent for `patience`.
-pub async fn pass(healer: &impl HealCluster, patience: Duration) -> HealStats {
+pub async fn pass(
+    healer: &impl HealCluster,
+    patience: Duration,
+    memory: &mut HealMemory,
+) -> HealStats {
     let mut stats = HealStats::default();
     let map = match healer.current_map().await {
         Ok(map) => map,
@@ -111,8 +120,14 @@ pub async fn pass(healer: &impl HealCluster, patience: Duration) -> HealStats {
         blocks_max: Cell::new(PASS_BLOCKS_MIN),
         files_left: Cell::new(0),
         knows_all_endangered: Cell::new(true),
+        next_margin: Cell::new(None),
     };
-    pass.run().await;
+    let known = memory
+        .0
+        .take()
+        .filter(|(lost, share, _)| *lost == pass.lost && *share == pass.share);
+    let margin = pass.run(known.map_or(0, |(.., margin)| margin)).await;
+    memory.0 = pass.is_over().then_some((pass.lost, pass.share, margin));
     pass.stats.into_inner()
 }
 
@@ -121,8 +136,9 @@ struct LostExtent {
     file: InodeId,
     extent: Extent,
     lost: Vec<u8>,
-    /// Shared by the search of a file and its extents. The last of them counts the file as done.
-    scope: Rc<HealScope>,
+    /// Shared by the search of a file and its extents. The last of them counts the file as done,
+    /// unless a later sweep returns to it.
+    is_done: Rc<Cell<bool>>,
 }
 
 /// What to heal of a file.
@@ -131,8 +147,12 @@ enum HealScope {
     /// Extents that lost blocks on several disks.
     Endangered,
     /// Other extents whose first lost service is this one. So each one is healed and counted once.
-    First(BlockServiceId),
+    First(BlockServiceId, MarginRange),
 }
+
+/// The margins of one sweep, both included.
+#[derive(Clone, Copy)]
+struct MarginRange(u8, u8);
 
 /// One pass over all shards.
 struct HealPass<'a, H> {
@@ -147,6 +167,8 @@ struct HealPass<'a, H> {
     files_left: Cell<u64>,
     /// Whether all files on several lost disks fitted into memory.
     knows_all_endangered: Cell<bool>,
+    /// The smallest margin that the current sweep has left to a later one.
+    next_margin: Cell<Option<u8>>,
 }
 
 /// What the shards list under lost disks.
@@ -161,7 +183,8 @@ struct LostFiles {
 }
 
 impl<H: HealCluster> HealPass<'_, H> {
-    async fn run(&self) {
+    /// Begins with all margins up to this one. Returns the margin that it has reached.
+    async fn run(&self, margin: u8) -> u8 {
         let found = self.find().await;
         let listed = self.files_left.get();
         self.healer.note_files_left(listed);
@@ -177,24 +200,41 @@ impl<H: HealCluster> HealPass<'_, H> {
                 .await;
         })
         .await;
-        let leaving = self.lost.leaving.iter();
-        for service in found.services.iter().chain(leaving) {
-            self.heal(async |sender| {
-                let shards = stream::iter(&found.shards);
-                shards
-                    .for_each_concurrent(SHARDS_PARALLEL, |shard| {
-                        self.search_shard(*shard, *service, &sender)
-                    })
-                    .await;
-            })
-            .await;
+        let mut margins = MarginRange(0, margin);
+        loop {
+            self.sweep(&found.shards, &found.services, margins).await;
+            match self.next_margin.take() {
+                Some(next) if !self.is_over() => margins = MarginRange(margins.1 + 1, next),
+                Some(_) | None => break,
+            }
         }
+        self.sweep(&found.shards, &self.lost.leaving, MarginRange(0, u8::MAX))
+            .await;
         let is_over = self.is_over();
         let mut stats = self.stats.borrow_mut();
         stats.unfinished = is_over;
         let stuck = stats.waiting + stats.failures;
         self.healer
             .note_files_left(listed.min(self.files_left.get() + stuck));
+        margins.1
+    }
+
+    async fn sweep(
+        &self,
+        shards: &[ShardId],
+        services: &BTreeSet<BlockServiceId>,
+        margins: MarginRange,
+    ) {
+        for service in services {
+            self.heal(async |sender| {
+                let search =
+                    |shard: &ShardId| self.search_shard(*shard, *service, margins, &sender);
+                stream::iter(shards)
+                    .for_each_concurrent(SHARDS_PARALLEL, search)
+                    .await;
+            })
+            .await;
+        }
     }
 
     fn is_over(&self) -> bool {
@@ -296,13 +336,13 @@ impl<H: HealCluster> HealPass<'_, H> {
                 file,
                 extent,
                 lost,
-                scope,
+                is_done,
             } = found;
             let _slots = self.slots.acquire(&extent, &lost).await;
             let mut healed = HealStats::default();
             heal_blocks(self.healer, file, &extent, &lost, &mut healed).await;
             *self.stats.borrow_mut() += healed;
-            self.count_if_done(scope);
+            self.count_if_done(is_done);
         });
         futures::join!(search(sender), heal);
     }
@@ -311,6 +351,7 @@ impl<H: HealCluster> HealPass<'_, H> {
         &self,
         shard: ShardId,
         service: BlockServiceId,
+        margins: MarginRange,
         found: &mpsc::Sender<LostExtent>,
     ) {
         let mut after = None;
@@ -322,7 +363,7 @@ impl<H: HealCluster> HealPass<'_, H> {
             // A large file is on few disks, so several files take turns.
             stream::iter(page.into_iter().take_while(|_| !self.is_over()))
                 .for_each_concurrent(FILES_PARALLEL, |file| {
-                    self.search_file(file, HealScope::First(service), found)
+                    self.search_file(file, HealScope::First(service, margins), found)
                 })
                 .await;
             after = next;
@@ -333,58 +374,78 @@ impl<H: HealCluster> HealPass<'_, H> {
     }
 
     async fn search_file(&self, file: InodeId, scope: HealScope, found: &mpsc::Sender<LostExtent>) {
-        let scope = Rc::new(scope);
-        self.search_extents(file, &scope, found).await;
-        self.count_if_done(scope);
+        let is_done = Rc::new(Cell::new(false));
+        let largest = self.search_extents(file, scope, &is_done, found).await;
+        if let HealScope::First(_, MarginRange(least, most)) = scope {
+            is_done.set((least..=most).contains(&largest));
+        }
+        self.count_if_done(is_done);
     }
 
-    fn count_if_done(&self, scope: Rc<HealScope>) {
-        if let Some(HealScope::First(_)) = Rc::into_inner(scope) {
+    fn count_if_done(&self, is_done: Rc<Cell<bool>>) {
+        if Rc::into_inner(is_done).is_some_and(Cell::into_inner) {
             self.files_left.update(|left| left.saturating_sub(1));
             // Only the end of the pass knows whether any file is stuck.
             self.healer.note_files_left(self.files_left.get().max(1));
         }
     }
 
+    /// Returns the largest margin of the file. The sweep for that one is its last.
     async fn search_extents(
         &self,
         file: InodeId,
-        scope: &Rc<HealScope>,
+        scope: HealScope,
+        is_done: &Rc<Cell<bool>>,
         found: &mpsc::Sender<LostExtent>,
-    ) {
-        let mut offset = 0;
+    ) -> u8 {
+        let (mut offset, mut largest) = (0, 0);
         while !self.is_over() {
             let (page, more) = match extents(self.healer, file, offset).await {
                 Ok(page) => page,
-                Err(error) => return self.fail(&error),
+                Err(error) => {
+                    self.fail(&error);
+                    break;
+                }
             };
             offset = page.last().map_or(offset, Extent::end);
             let is_last = !more || page.is_empty();
             for extent in page {
                 let lost = self.lost.blocks_of(&extent);
-                if self.is_due(&extent, &lost, **scope) {
+                let margin = self.lost.margin(&extent);
+                largest = largest.max(margin.unwrap_or(0));
+                if let (HealScope::First(_, MarginRange(_, most)), Some(margin)) = (scope, margin)
+                    && margin > most
+                {
+                    self.next_margin
+                        .update(|next| Some(next.unwrap_or(margin).min(margin)));
+                } else if self.is_due(&extent, &lost, scope) {
                     let extent = LostExtent {
                         file,
                         extent,
                         lost,
-                        scope: scope.clone(),
+                        is_done: is_done.clone(),
                     };
                     let _open_until_the_end = found.send(extent).await;
                 }
             }
             if is_last {
-                return;
+                break;
             }
         }
+        largest
     }
 
     fn is_due(&self, extent: &Extent, lost: &[u8], scope: HealScope) -> bool {
         let is_endangered = self.lost.is_on_several(extent, lost);
         match scope {
             HealScope::Endangered => is_endangered,
-            HealScope::First(service) => {
+            HealScope::First(service, MarginRange(least, _)) => {
                 let is_known = is_endangered && self.knows_all_endangered.get();
-                !is_known && self.lost.first(extent, lost) == Some(service)
+                let was_tried = self
+                    .lost
+                    .margin(extent)
+                    .is_some_and(|margin| margin < least);
+                !is_known && !was_tried && self.lost.first(extent, lost) == Some(service)
             }
         }
     }

@@ -14,8 +14,9 @@ use crate::heal::{self, HealStats};
 use crate::healer::{HealCluster as _, extent_at};
 use crate::pass::PassMemory;
 use crate::planning::{AgeingStep, RecentAttempts};
+use crate::position_file::PositionFile;
 use crate::reported::{self, ReportStats};
-use crate::scrub::{PositionFile, ScrubPosition, ScrubStats, scrub_batch};
+use crate::scrub::{ScrubPosition, ScrubStats, scrub_batch};
 use crate::testing::{ROOT, TestCluster};
 
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -28,7 +29,7 @@ fn run<T>(future: impl Future<Output = T>) -> T {
 }
 
 fn heal(cluster: &TestCluster) -> HealStats {
-    run(heal::pass(cluster, PATIENCE))
+    run(heal::pass(cluster, PATIENCE, &mut Default::default()))
 }
 
 fn scrub(cluster: &TestCluster) -> ScrubStats {
@@ -43,7 +44,13 @@ fn scrub(cluster: &TestCluster) -> ScrubStats {
         all.healed += stats.healed;
     };
     while !position.is_end() {
-        position = run(scrub_batch(cluster, position, &WorkControl::new(0), &count)).unwrap();
+        run(scrub_batch(
+            cluster,
+            &mut position,
+            &WorkControl::new(0),
+            &count,
+        ))
+        .unwrap();
     }
     all.take()
 }
@@ -259,17 +266,17 @@ fn what_cannot_be_asked_is_no_damage_and_what_is_beyond_repair_is_said() {
 #[test]
 fn a_scrub_goes_on_where_the_last_process_stopped() {
     let dir = tempfile::tempdir().unwrap();
-    let file = PositionFile::in_directory(dir.path());
-    assert_eq!(file.load(), ScrubPosition::default());
+    let file = PositionFile::new(dir.path(), "scrub");
+    assert_eq!(file.load::<ScrubPosition>(), ScrubPosition::default());
     let position = ScrubPosition {
         shard: 7,
         finished: 9,
         after: Some(ROOT.get()),
     };
     file.save(position);
-    assert_eq!(file.load(), position);
+    assert_eq!(file.load::<ScrubPosition>(), position);
     std::fs::write(dir.path().join("scrub.json"), b"{").unwrap();
-    assert_eq!(file.load(), ScrubPosition::default());
+    assert_eq!(file.load::<ScrubPosition>(), ScrubPosition::default());
 }
 
 #[test]
@@ -296,6 +303,22 @@ fn extents_that_lost_several_blocks_are_healed_first() {
     assert!([0, 1, 2].iter().all(|count| order.contains(count)));
     let blocks: usize = healed.iter().map(|(_, services)| services.len()).sum();
     assert_eq!((stats.blocks, stats.waiting), (blocks as u64, 0));
+    assert_eq!(heal(&cluster), HealStats::default());
+}
+
+#[test]
+fn after_one_loss_the_least_redundancy_comes_first() {
+    let cluster = TestCluster::new();
+    for number in 0..90 {
+        cluster.parity.set([4, 1, 2][number % 3]);
+        cluster.write(ROOT, &format!("f{number}"));
+    }
+    cluster.lose(BlockServiceId(2));
+    heal(&cluster);
+    let healed = cluster.healed.take().into_iter();
+    let mut copies: Vec<_> = healed.map(|(file, _)| cluster.blocks(file).len()).collect();
+    copies.dedup();
+    assert_eq!(copies, [2, 3, 5]);
     assert_eq!(heal(&cluster), HealStats::default());
 }
 
@@ -378,4 +401,50 @@ fn an_extent_moves_block_by_block_if_hard_disks_have_room_for_all() {
         (cluster.erased.borrow().len(), cluster.violations()),
         (3, 0)
     );
+}
+
+#[test]
+fn a_half_moved_extent_is_repaired_on_flash_while_hard_disks_are_full() {
+    let cluster = TestCluster::new();
+    let file = cluster.write(ROOT, "f");
+    let flash = services(&cluster, file);
+    let hard_disks_have = |bytes| {
+        let disks = &mut cluster.map.borrow_mut().services;
+        for disk in disks
+            .iter_mut()
+            .filter(|disk| !flash.contains(&disk.service))
+            .take(3)
+        {
+            (disk.class, disk.available_bytes) = (StorageClass::Hdd, bytes);
+        }
+    };
+    hard_disks_have(1 << 30);
+    let extent = run(extent_at(&cluster, file, 0)).unwrap().unwrap();
+    assert_eq!(
+        AgeingStep::of(&cluster.map(), &extent),
+        AgeingStep::NoRoom,
+        "the headroom"
+    );
+    run(cluster.change(file.shard(), AssignToHdd { file, offset: 0 })).unwrap();
+    hard_disks_have(0);
+    let lost = *flash.first().unwrap();
+    cluster.lose(lost);
+    assert_eq!(heal(&cluster).blocks, 1);
+    assert!(!services(&cluster, file).contains(&lost));
+}
+
+#[test]
+fn a_scrub_keeps_its_batch_when_a_shard_does_not_answer() {
+    let cluster = TestCluster::new();
+    cluster.write(ROOT, "f");
+    cluster.lost.borrow_mut().insert(eggs_proto::ShardId(9));
+    let mut position = ScrubPosition::default();
+    run(scrub_batch(
+        &cluster,
+        &mut position,
+        &WorkControl::new(0),
+        &drop,
+    ))
+    .unwrap_err();
+    assert_eq!((position.shard, cluster.checked.take().len()), (9, 3));
 }

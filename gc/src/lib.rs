@@ -35,6 +35,7 @@ mod healer;
 mod metrics;
 mod pass;
 pub mod planning;
+mod position_file;
 mod reported;
 mod run;
 mod scrub;
@@ -45,7 +46,7 @@ mod transients;
 
 pub use args::Args;
 pub use cluster::{Cluster, Erasure};
-pub use heal::{HealStats, pass as heal_pass};
+pub use heal::{HealMemory, HealStats, pass as heal_pass};
 pub use healer::HealCluster;
 pub use pass::{PassMemory, PassResult, run as pass};
 pub use run::main;

@@ -70,8 +70,8 @@ async fn run(args: Args) -> anyhow::Result<()> {
             collect.run(async || collect_loop(&remote, pace, collect, &table).await),
             repair.run(async || heal_loop(&client, &args, repair, &table).await),
             repair.run(async || heal_reported_loop(&client, &args, repair, &table).await),
-            balance.run(async || balance_loop(&client, &args, &all).await),
-            balance.run(async || ageing_loop(&client, &args, &all).await),
+            balance.run(async || balance_loop(&client, &args, balance).await),
+            balance.run(async || ageing_loop(&client, &args, balance).await),
             scrub.run(async || scrub_loop(&client, &args, scrub, &table).await),
         );
         Ok(())

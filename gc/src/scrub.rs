@@ -1,15 +1,14 @@
 //! The scrub: block services verify every block of every file, and the collector heals damaged
 //! ones. It has a limited rate, and continues after a restart.
 //!
-//! The collector takes a batch of blocks from the metadata, so it also notices those that a disk has
-//! lost. Then it sweeps each disk from start to end, one block at a time.
+//! The collector takes a batch of blocks from the metadata, so it also notices those that a disk
+//! has lost. Then it sweeps each disk from start to end, one block at a time.
 //!
 //! **Invariant:** a batch may be hours old. So only a second check, with the current extent, counts
 //! a block as damaged.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
 
 use eggs_client::ClientError;
 use eggs_proto::shard::{ShardQuery, ShardReply};
@@ -29,6 +28,9 @@ use crate::reported::heal_damaged;
 const PAGE: u32 = 64;
 /// A batch is full with so many blocks and files. A restart repeats the current batch.
 const BATCH_ITEMS: usize = if cfg!(test) { 100 } else { 1 << 16 };
+/// A block counts once more for each so many bytes. A batch thus has at most 16 GiB: half an hour
+/// at the default limit.
+const ITEM_BYTES: u64 = 256 << 10;
 /// Disks that verify blocks at the same time.
 const DISKS_PARALLEL: usize = 8;
 /// Bytes that each file adds to those of its blocks, so that the rate also limits small files.
@@ -74,28 +76,6 @@ impl ScrubPosition {
     }
 }
 
-/// The file that keeps the position between runs. Without it, the scrub starts again.
-#[derive(Clone, Debug)]
-pub(crate) struct PositionFile(PathBuf);
-
-impl PositionFile {
-    pub fn in_directory(dir: &Path) -> Self {
-        Self(dir.join("scrub.json"))
-    }
-
-    pub fn load(&self) -> ScrubPosition {
-        let text = std::fs::read(&self.0).unwrap_or_default();
-        serde_json::from_slice(&text).unwrap_or_default()
-    }
-
-    pub fn save(&self, position: ScrubPosition) {
-        let text = serde_json::to_vec(&position).expect("numbers can be written");
-        if let Err(error) = std::fs::write(&self.0, text) {
-            tracing::debug!(path = %self.0.display(), %error, "the place of the scrub was not kept");
-        }
-    }
-}
-
 /// Estimates the bytes that this collector has to verify from a position on.
 pub(crate) async fn bytes_from(healer: &impl ScrubCluster, position: ScrubPosition) -> u64 {
     let mut bytes = 0;
@@ -111,13 +91,14 @@ pub(crate) async fn bytes_from(healer: &impl ScrubCluster, position: ScrubPositi
     bytes
 }
 
-/// Scrubs a batch of files and returns the next position. Passes statistics on after each block.
+/// Scrubs a batch of files and advances the position. Passes statistics on after each block.
+/// If a shard does not answer, the batch ends there.
 pub(crate) async fn scrub_batch(
     healer: &impl ScrubCluster,
-    mut position: ScrubPosition,
+    position: &mut ScrubPosition,
     work: &WorkControl,
     count: &dyn Fn(ScrubStats),
-) -> Result<ScrubPosition, ClientError> {
+) -> Result<(), ClientError> {
     let mut batch = ScrubBatch {
         healer,
         work,
@@ -126,11 +107,12 @@ pub(crate) async fn scrub_batch(
         items: 0,
         suspects: RefCell::default(),
     };
-    while batch.items < BATCH_ITEMS && !position.is_end() {
-        position = batch.add_page(position).await?;
+    let mut listed = Ok(());
+    while listed.is_ok() && batch.items < BATCH_ITEMS && !position.is_end() {
+        listed = batch.add_page(*position).await.map(|next| *position = next);
     }
     batch.sweep().await;
-    Ok(position)
+    listed
 }
 
 /// A block that waits for its check.
@@ -203,7 +185,7 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
         let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
             return;
         };
-        self.items += blocks.len();
+        self.items += blocks.len() * (1 + (layout.block_bytes() / ITEM_BYTES) as usize);
         for block in blocks
             .iter()
             .filter(|block| block.state == BlockState::Stored)

@@ -45,6 +45,8 @@ pub struct TestCluster {
     /// How far the clock of reads is ahead, in milliseconds.
     pub ahead_ms: Cell<u64>,
     sequence: Cell<u64>,
+    /// Parity blocks of new files.
+    pub parity: Cell<u8>,
     /// Services that do not answer.
     pub down: RefCell<BTreeSet<BlockServiceId>>,
     /// Shards that do not answer.
@@ -93,6 +95,7 @@ fn map() -> ClusterMap {
     };
     ClusterMap {
         services: (1..=SERVICES).map(service).collect(),
+        level: eggs_proto::LevelRange::SUPPORTED.newest,
         ..ClusterMap::default()
     }
 }
@@ -104,6 +107,7 @@ impl TestCluster {
             now: Cell::new(Time(1_000_000)),
             ahead_ms: Cell::default(),
             sequence: Cell::default(),
+            parity: Cell::new(2),
             down: RefCell::default(),
             lost: RefCell::default(),
             erased: RefCell::default(),
@@ -279,7 +283,10 @@ impl TestCluster {
         else {
             panic!("not a transient file");
         };
-        let scheme = Scheme { data: 1, parity: 2 };
+        let scheme = Scheme {
+            data: 1,
+            parity: self.parity.get(),
+        };
         let extent = ShardChange::AddExtent(AddExtent {
             file,
             cookie,
@@ -288,7 +295,7 @@ impl TestCluster {
                 size: 5000,
                 class: StorageClass::Flash,
                 layout: ExtentLayout::for_size(5000, scheme, 1 << 20),
-                checksums: vec![Checksum(7); 3],
+                checksums: vec![Checksum(7); scheme.blocks()],
                 exclude: vec![],
             },
             certify: None,

@@ -28,8 +28,9 @@ const FAILS_PERMILLE: u64 = 50;
 /// Heals blocks until the process dies.
 pub(crate) async fn heal_for_ever(client: Client) {
     let cluster = SimulatedHealer(client);
+    let mut memory = eggs_gc::HealMemory::default();
     loop {
-        let stats = eggs_gc::heal_pass(&cluster, SILENCE_MAX).await;
+        let stats = eggs_gc::heal_pass(&cluster, SILENCE_MAX, &mut memory).await;
         let sim = &cluster.0.sim;
         sim.with(|world| world.note_healing(&stats));
         let pause = stats.pause(INTERVAL);

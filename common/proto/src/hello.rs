@@ -230,8 +230,8 @@ pub struct Confirm {
     pub proof: HelloMac,
 }
 
-/// A renewed identity. The connection may be in the clear, but only the holder of the old credential
-/// can read the new secret.
+/// A renewed identity. The connection may be in the clear, but only the holder of the old
+/// credential can read the new secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenewedIdentity {
     /// The new identity.

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of a new cluster.
+    /// The level of the first version.
     pub const FIRST: Self = Self(1);
 
     /// Returns true if the processes of a cluster with this level may use the feature.
@@ -47,6 +47,14 @@ pub struct Feature {
     pub since: FeatureLevel,
 }
 
+impl Feature {
+    /// [`Policy::Age`](crate::Policy::Age), and the requests that serve it.
+    pub const AGEING: Self = Self {
+        name: "the policy hdd",
+        since: FeatureLevel(2),
+    };
+}
+
 /// What a level adds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LevelChange {
@@ -58,10 +66,16 @@ pub struct LevelChange {
 
 /// All levels, from [`FeatureLevel::FIRST`] on. A release that changes a format adds one at the
 /// end.
-pub const LEVELS: &[LevelChange] = &[LevelChange {
-    version: "0.1.0",
-    adds: "all formats of the first version",
-}];
+pub const LEVELS: &[LevelChange] = &[
+    LevelChange {
+        version: "0.1.0",
+        adds: "all formats of the first version",
+    },
+    LevelChange {
+        version: "0.2.0",
+        adds: Feature::AGEING.name,
+    },
+];
 
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -93,6 +93,16 @@ pub enum Policy {
     Age(AgePolicy),
 }
 
+impl PolicyKind {
+    /// The feature that this kind needs. `None` if all versions know it.
+    pub const fn feature(self) -> Option<crate::Feature> {
+        match self {
+            Self::Snapshot | Self::Extent | Self::Class | Self::Stripe | Self::Inline => None,
+            Self::Age => Some(crate::Feature::AGEING),
+        }
+    }
+}
+
 /// Why a policy was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadPolicy {

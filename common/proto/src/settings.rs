@@ -1,5 +1,6 @@
 //! What operators change while the cluster runs: background work, rate limits and audited
-//! directories (ADR 60). The registry keeps the settings, and servers fetch them within two seconds.
+//! directories (ADR 60). The registry keeps the settings, and servers fetch them within two
+//! seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 

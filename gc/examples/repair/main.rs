@@ -1,8 +1,8 @@
 //! `make sim-repair`: how long repair takes after two disks of 20 TB die together.
 //!
-//! The healing passes of `eggsgc` run unchanged, in simulated time, against the disks of `model.rs`.
-//! Times count from the moment at which the collectors give the disks up. Of the files that lost one
-//! block, the model has a sample, and their time is scaled up.
+//! The healing passes of `eggsgc` run unchanged, in simulated time, against the disks of
+//! `model.rs`. Times count from the moment at which the collectors give the disks up. Of the files
+//! that lost one block, the model has a sample, and their time is scaled up.
 
 mod clock;
 mod model;
@@ -17,12 +17,13 @@ use model::{ModelCluster, ModelCollector};
 const SAMPLE: u64 = 20;
 const TICK_US: u64 = 100_000;
 /// Disks, hosts, data blocks, parity blocks, and the limit of each collector in MB/s.
-const CASES: [(u64, u64, u8, u8, u64); 6] = [
+const CASES: [(u64, u64, u8, u8, u64); 7] = [
     (1000, 100, 10, 4, 600),
-    (1000, 100, 10, 4, 50),
     (1000, 100, 10, 4, 25),
     (1000, 100, 6, 3, 600),
+    (1000, 100, 4, 2, 600),
     (100, 20, 10, 4, 600),
+    (100, 20, 6, 3, 600),
     (10_000, 1000, 10, 4, 600),
 ];
 
@@ -53,7 +54,9 @@ fn repair(cluster: &ModelCluster, limit: u64) -> [f64; 2] {
             limit,
             queues: Default::default(),
         };
-        while eggs_gc::heal_pass(&collector, Duration::ZERO).await.blocks > 0 {}
+        let mut memory = eggs_gc::HealMemory::default();
+        let mut pass = async || eggs_gc::heal_pass(&collector, Duration::ZERO, &mut memory).await;
+        while pass().await.blocks > 0 {}
     };
     let (clock, [single, double]) = (&cluster.clock, &cluster.damaged);
     let (sampled, mut seconds) = (single.get(), [0.0; 2]);

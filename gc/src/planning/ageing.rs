@@ -1,8 +1,11 @@
 //! Decides the next step that takes an extent to hard disks.
 
-use eggs_proto::{ClusterMap, Extent, ExtentBlock, ExtentBody, StorageClass};
+use eggs_proto::{ClusterMap, Extent, ExtentBody, StorageClass};
 
-use super::healing::{free_domains, next_batch};
+use super::healing::{batch_for, free_domains, on_flash};
+
+/// Old files leave one part in so many of a hard disk to writers and repair.
+const HEADROOM_PARTS: u64 = 20;
 
 /// What an extent of an old file needs next.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,25 +32,21 @@ impl AgeingStep {
             return Self::Done;
         };
         if *class == StorageClass::Flash {
-            let domains = free_domains(map, StorageClass::Hdd, layout).take(blocks.len());
+            let domains = free_domains(map, StorageClass::Hdd, |disk| {
+                layout.block_bytes() + disk.capacity_bytes / HEADROOM_PARTS
+            })
+            .take(blocks.len());
             return if domains.count() == blocks.len() {
                 Self::Assign
             } else {
                 Self::NoRoom
             };
         }
-        let is_on_flash = |block: &ExtentBlock| {
-            map.service(block.whereabouts())
-                .is_some_and(|info| info.class == StorageClass::Flash)
-        };
-        let numbered = (0u8..).zip(blocks);
-        let left: Vec<u8> = numbered
-            .filter_map(|(index, block)| is_on_flash(block).then_some(index))
-            .collect();
+        let left = on_flash(map, extent);
         if left.is_empty() {
             return Self::Done;
         }
-        let batch = next_batch(map, extent, &left);
+        let batch = batch_for(map, extent, &left, StorageClass::Hdd);
         if batch.is_empty() {
             Self::NoRoom
         } else {

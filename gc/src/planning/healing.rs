@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, ClusterMap, Extent, ExtentBlock, ExtentBody, ExtentLayout,
-    FailureDomainId, HEAL_BLOCKS_MAX, ServiceState, StorageClass,
+    BlockServiceId, BlockServiceInfo, ClusterMap, Extent, ExtentBlock, ExtentBody, FailureDomainId,
+    HEAL_BLOCKS_MAX, ServiceState, StorageClass,
 };
 
 /// Silent disks are abandoned only if they are at most one in this many. If more are silent, the
@@ -85,6 +85,18 @@ impl LostServices {
         whereabouts(extent, lost).min_by_key(|service| (self.leaving.contains(service), *service))
     }
 
+    /// How many more blocks an extent can lose. `None` if it has lost none.
+    pub fn margin(&self, extent: &Extent) -> Option<u8> {
+        let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
+            return None;
+        };
+        let gone = blocks
+            .iter()
+            .filter(|block| self.gone.contains(&block.whereabouts()));
+        let gone = u8::try_from(gone.count()).unwrap_or(u8::MAX);
+        (gone > 0).then(|| layout.scheme.parity.saturating_sub(gone))
+    }
+
     /// Returns true if an extent lost blocks on several services that are gone.
     pub fn is_on_several(&self, extent: &Extent, lost: &[u8]) -> bool {
         let gone = whereabouts(extent, lost).filter(|service| self.gone.contains(service));
@@ -104,8 +116,8 @@ fn whereabouts(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = BlockSer
 pub struct HealTraffic {
     /// Bytes to read and write, if the blocks have to be decoded.
     pub bytes: u64,
-    /// What counts against the limit. Extents that lost several blocks, or all their redundancy, may
-    /// use four times the limit.
+    /// What counts against the limit. Extents that lost several blocks, or all their redundancy,
+    /// may use four times the limit.
     pub charged: u64,
 }
 
@@ -132,16 +144,14 @@ pub fn blocks_of(extent: &Extent) -> &[ExtentBlock] {
     }
 }
 
-/// Each failure domain in which a disk of this class can take a block.
+/// Each failure domain in which a disk of this class has the bytes that it needs.
 pub(super) fn free_domains(
     map: &ClusterMap,
     class: StorageClass,
-    layout: &ExtentLayout,
+    needs: impl Fn(&BlockServiceInfo) -> u64,
 ) -> impl Iterator<Item = FailureDomainId> {
     let takes = move |info: &&BlockServiceInfo| {
-        info.class == class
-            && info.state.takes_writes()
-            && info.available_bytes >= layout.block_bytes()
+        info.class == class && info.state.takes_writes() && info.available_bytes >= needs(info)
     };
     let mut seen = BTreeSet::new();
     map.services
@@ -154,12 +164,36 @@ pub(super) fn free_domains(
 /// The lost blocks to heal at once: those with space elsewhere, within the limits of a batch. The
 /// shard decides in the end. This check only avoids requests that it would refuse.
 pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
-    let ExtentBody::Blocks {
-        class,
-        layout,
-        blocks,
-    } = &extent.body
-    else {
+    let ExtentBody::Blocks { class, .. } = &extent.body else {
+        return Vec::new();
+    };
+    let batch = batch_for(map, extent, lost, *class);
+    if !batch.is_empty() || *class == StorageClass::Flash {
+        return batch;
+    }
+    // Blocks that have not reached the hard disks yet may stay on flash.
+    let mut unmoved = on_flash(map, extent);
+    unmoved.retain(|index| lost.contains(index));
+    batch_for(map, extent, &unmoved, StorageClass::Flash)
+}
+
+/// Positions of an extent's blocks on flash.
+pub(super) fn on_flash(map: &ClusterMap, extent: &Extent) -> Vec<u8> {
+    let class = |block: &ExtentBlock| Some(map.service(block.whereabouts())?.class);
+    let numbered = (0u8..).zip(blocks_of(extent));
+    numbered
+        .filter_map(|(index, block)| (class(block) == Some(StorageClass::Flash)).then_some(index))
+        .collect()
+}
+
+/// Like [`next_batch`], with disks of one class.
+pub(super) fn batch_for(
+    map: &ClusterMap,
+    extent: &Extent,
+    lost: &[u8],
+    class: StorageClass,
+) -> Vec<u8> {
+    let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
         return Vec::new();
     };
     let kept = (0u8..)
@@ -168,7 +202,7 @@ pub fn next_batch(map: &ClusterMap, extent: &Extent, lost: &[u8]) -> Vec<u8> {
     let occupied: BTreeSet<FailureDomainId> = kept
         .filter_map(|(_, block)| Some(map.service(block.whereabouts())?.domain))
         .collect();
-    let free: BTreeSet<_> = free_domains(map, *class, layout)
+    let free: BTreeSet<_> = free_domains(map, class, |_| layout.block_bytes())
         .filter(|domain| !occupied.contains(domain))
         .take(2 * HEAL_BLOCKS_MAX) // enough for any batch, and a large cluster has a million disks
         .collect();

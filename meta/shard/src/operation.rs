@@ -1,7 +1,7 @@
 //! The interface of all operations, and how a change finds its own.
 
 use eggs_proto::shard::{ChangeRequest, ShardChange};
-use eggs_proto::{InvalidArgument, Refusal, shard_changes};
+use eggs_proto::{Feature, InvalidArgument, Refusal, shard_changes};
 
 use crate::prepare::PrepareContext;
 use crate::result::{OpReply, OpResult};
@@ -27,6 +27,11 @@ pub(crate) trait Operation: ChangeRequest {
         Self::GROWTH
     }
 
+    /// The feature without which older replicas could not read the request.
+    fn feature(&self) -> Option<Feature> {
+        None
+    }
+
     /// Decides on the leader. Its state may be older than the log, so `apply` checks again.
     fn prepare(&self, _: StateReader<'_>, _: &PrepareContext<'_>) -> OpResult<Self::Decision> {
         Ok(Self::Decision::try_from(LeaderDecision::Nothing)?)
@@ -42,6 +47,13 @@ macro_rules! dispatch {
         pub fn growth(change: &ShardChange) -> Growth {
             match change {
                 $(ShardChange::$kind(request) => request.growth(),)*
+            }
+        }
+
+        /// See [`Operation::feature`].
+        pub(crate) fn feature(change: &ShardChange) -> Option<Feature> {
+            match change {
+                $(ShardChange::$kind(request) => request.feature(),)*
             }
         }
 

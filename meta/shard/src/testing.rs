@@ -84,6 +84,7 @@ pub(crate) fn map_of(domains: u32) -> ClusterMap {
     services.sort_by_key(|info| info.service);
     ClusterMap {
         services,
+        level: eggs_proto::LevelRange::SUPPORTED.newest,
         ..ClusterMap::default()
     }
 }

@@ -65,6 +65,8 @@ impl UpgradedCluster {
         for (_, program) in SERVERS {
             programs.replace(program, programs_of)?;
         }
+        // The mount stays old to the end.
+        programs.replace("eggsfuse", programs_of)?;
         let options = ClusterOptions {
             args: &["--failure-domains=4", "--hdd-per-domain=0"],
             ..ClusterOptions::default()
@@ -181,12 +183,30 @@ impl UpgradedCluster {
             return Ok(());
         }
         ensure!(status["next"] == "finish", "{status:#}");
+        let set_policy = || {
+            self.cluster
+                .cli(&["policy", "set", "/", "hdd", "--after=1d"])?
+                .ok()
+        };
+        ensure!(
+            set_policy().is_ok() == (status["next_level"] != 2),
+            "the policy hdd needs level 2"
+        );
         let said = self.upgrade(&["finish"])?;
         ensure!(said.contains("repeat the command with --yes"), "{said}");
         let said = self.upgrade(&["finish", "--yes"])?;
         ensure!(said.contains("the upgrade is finished"), "{said}");
         // Leaders learn of the new level within a second or two, and use new formats then.
         std::thread::sleep(Duration::from_secs(3));
+        set_policy()?;
+        // Clients may stay old.
+        let old_client = older.join("eggscli").to_string_lossy().into_owned();
+        self.cluster
+            .shell(
+                "bash",
+                &format!("seq 9999 | {old_client} put - /by-old-client"),
+            )?
+            .ok()?;
         for (name, program) in [
             ("shard0", "eggsshard"),
             ("blocks0", "eggsblocks"),

@@ -125,7 +125,7 @@ fn as_lines(
             "extent {}..{}  {}",
             extent.offset,
             extent.end(),
-            body(&extent.body)
+            body(&extent.body, map)
         ));
         if let ExtentBody::Blocks { blocks, .. } = &extent.body {
             let rows: Vec<Vec<String>> = blocks
@@ -158,16 +158,30 @@ fn as_lines(
     all
 }
 
-fn body(body: &ExtentBody) -> String {
+fn body(body: &ExtentBody, map: &ClusterMap) -> String {
     match body {
         ExtentBody::Inline(bytes) => format!("inline, {} bytes in the metadata", bytes.len()),
         ExtentBody::Hole => "hole".to_owned(),
-        ExtentBody::Blocks { class, layout, .. } => format!(
-            "{} on {class}, {} stripes of cells of {}",
-            layout.scheme,
-            layout.stripes,
-            show_size(layout.cell_bytes.into())
-        ),
+        ExtentBody::Blocks {
+            class,
+            layout,
+            blocks,
+        } => {
+            let mut disks = blocks
+                .iter()
+                .filter_map(|block| map.service(block.whereabouts()));
+            let on = if disks.all(|disk| disk.class == *class) {
+                "on"
+            } else {
+                "moving to"
+            };
+            format!(
+                "{} {on} {class}, {} stripes of cells of {}",
+                layout.scheme,
+                layout.stripes,
+                show_size(layout.cell_bytes.into())
+            )
+        }
     }
 }
 

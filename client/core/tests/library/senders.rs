@@ -94,6 +94,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("Audit", Library("fsck/audit_pass.rs")),
     ("Tree", Library("namespace/tree.rs")),
     ("AuditTrees", Library("fsck/audit_pass.rs")),
+    ("DirectoryAtLevel", Library("namespace/directory.rs")),
 ];
 
 /// Each kind of change with the type of its request.

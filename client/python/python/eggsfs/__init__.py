@@ -12,4 +12,4 @@ from ._files import FileReader, FileWriter, TextWriter
 from ._filesystem import DirEntry, FileSystem, connect
 
 __all__ = ["DirEntry", "FileReader", "FileSystem", "FileWriter", "TextWriter", "connect"]
-__version__ = "0.1.0"
+__version__ = "0.2.0"

@@ -52,6 +52,7 @@ fn of_query(query: &Q) -> AccessNeed {
         | Q::List { dir, .. }
         | Q::Walk { dir, .. }
         | Q::Directory { dir }
+        | Q::DirectoryAtLevel { dir, .. }
         | Q::Snapshots { dir, .. }
         | Q::Tree { dir } => Directory(*dir, Read),
         Q::Stat { inode }

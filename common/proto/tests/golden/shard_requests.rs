@@ -37,7 +37,7 @@ fn shard_queries() {
         ShardQuery[
             Lookup, Stat, List, ReadLink, Extents, Directory, Snapshots, VisitTransients,
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
-            Audit, Tree, AuditTrees,
+            Audit, Tree, AuditTrees, DirectoryAtLevel,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -59,6 +59,7 @@ fn shard_queries() {
             ShardQuery::Audit { after: Some(AuditCursor(vec![1, 2])), limit },
             ShardQuery::Tree { dir: DIR },
             ShardQuery::AuditTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 },
+            ShardQuery::DirectoryAtLevel { dir: DIR, level: eggs_proto::FeatureLevel(2) },
         ],
         expect![[r#"
             Lookup 008184808080808004016e

@@ -30,7 +30,7 @@ use eggs_proto::shard::{
 use eggs_proto::{CallError, CallResult, InodeId, NAME_HOLD_MS_MAX, Name, Refusal, ShardId};
 use eggs_raft::Group;
 use eggs_shard::leases::Fate;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::service::{RequestContext, ShardService};
@@ -66,7 +66,7 @@ pub(super) struct TakenName {
 
 impl Drop for TakenName {
     fn drop(&mut self) {
-        let mut table = self.holds.lock();
+        let mut table = self.holds.0.lock();
         if let Some(clients) = table.taking.get_mut(&self.place) {
             if let Some(at) = clients.iter().position(|client| *client == self.client) {
                 clients.swap_remove(at);
@@ -138,13 +138,9 @@ pub(super) fn publication(change: &ShardChange) -> Option<(InodeId, Name)> {
 }
 
 impl HeldNames {
-    fn lock(&self) -> MutexGuard<'_, HoldTable> {
-        self.0.lock()
-    }
-
     /// Adds a hold. `None` if there are too many, or if another client was faster.
     fn add(&self, wanted: &HoldRequest) -> Option<CancellationToken> {
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         let place = (wanted.dir, wanted.name.clone());
         let taking = table.taking.get(&place).into_iter().flatten();
         let held = table.held.get(&wanted.dir).into_iter().flatten();
@@ -165,7 +161,7 @@ impl HeldNames {
     }
 
     fn end(&self, dir: InodeId, is_over: impl Fn(&HeldName) -> bool) {
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         if let Some(held) = table.held.get_mut(&dir) {
             held.retain(|held| !is_over(held));
             if held.is_empty() {
@@ -177,7 +173,7 @@ impl HeldNames {
     /// Registers a change that needs a free name. Returns the holds of other clients that it has to
     /// wait for.
     fn take(&self, client: u64, place: (InodeId, Name)) -> (TakenName, Vec<CancellationToken>) {
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         let held = table.held.get(&place.0).into_iter().flatten();
         let held = held.filter(|held| held.name == place.1 && held.client != client);
         let waits = held.map(|held| held.ended.0.clone()).collect();
@@ -216,7 +212,7 @@ impl HeldNames {
 
     /// The holds that the answer to a query depends on.
     fn before(&self, query: &ShardQuery) -> Vec<CancellationToken> {
-        let table = self.lock();
+        let table = self.0.lock();
         let table = &table.held;
         if table.is_empty() {
             return Vec::new();
@@ -239,6 +235,7 @@ impl HeldNames {
             | ShardQuery::ReadLink { .. }
             | ShardQuery::Extents { .. }
             | ShardQuery::Directory { .. }
+            | ShardQuery::DirectoryAtLevel { .. }
             | ShardQuery::Snapshots { .. }
             | ShardQuery::VisitTransients { .. }
             | ShardQuery::VisitDirectories { .. }
@@ -358,7 +355,7 @@ mod tests {
         assert_eq!(left, 1, "the other client holds its name");
         holds.end(InodeId::ROOT, |held| held.client == 2 && held.id == 1);
         assert!(waits.iter().all(CancellationToken::is_cancelled));
-        assert!(holds.lock().held.is_empty());
+        assert!(holds.0.lock().held.is_empty());
     }
 
     #[test]
@@ -420,7 +417,7 @@ mod tests {
         drop(other);
         assert!(holds.add(&hold(1, "a", 4)).is_some());
         drop(own);
-        assert!(holds.lock().taking.is_empty());
+        assert!(holds.0.lock().taking.is_empty());
     }
 
     #[test]

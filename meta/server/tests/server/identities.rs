@@ -88,6 +88,10 @@ fn reads(dir: InodeId, file: InodeId) -> Vec<Q> {
         Q::Walk { dir, names },
         Q::List { dir, after, limit },
         Q::Directory { dir },
+        Q::DirectoryAtLevel {
+            dir,
+            level: eggs_proto::FeatureLevel(2),
+        },
         Q::Snapshots {
             dir,
             after: None,

@@ -1,11 +1,10 @@
 //! Gives an extent the class HDD, so that healing moves its blocks there (ADR 61). A repeat changes
 //! nothing.
 //!
-//! **Invariant:** hard disks could take all blocks at that moment. Repair uses only disks of the
-//! extent's class, so it could not restore the extent otherwise.
+//! **Invariant:** hard disks could take all blocks at that moment.
 
 use eggs_proto::shard::AssignToHdd;
-use eggs_proto::{ExtentBody, Refusal, StorageClass};
+use eggs_proto::{ExtentBody, Feature, Refusal, StorageClass};
 
 use super::replace_blocks::too_few;
 use crate::operation::{Growth, Operation, PeerRole};
@@ -19,6 +18,10 @@ impl Operation for AssignToHdd {
     type Decision = ();
     const CALLER: PeerRole = PeerRole::Server;
     const GROWTH: Growth = Growth::Finishes;
+
+    fn feature(&self) -> Option<Feature> {
+        Some(Feature::AGEING)
+    }
 
     fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<()> {
         let record = read

@@ -1,7 +1,7 @@
 //! Overrides a policy for a directory and the tree below it.
 
 use eggs_proto::shard::SetPolicy;
-use eggs_proto::{FileTime, Policy, Refusal};
+use eggs_proto::{Feature, FileTime, Policy, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -11,6 +11,10 @@ impl Operation for SetPolicy {
     type Decision = ();
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Finishes;
+
+    fn feature(&self) -> Option<Feature> {
+        self.policy.kind().feature()
+    }
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         self.policy
@@ -37,8 +41,10 @@ impl Operation for SetPolicy {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{ClearPolicy, SetPolicy, ShardQuery, ShardReply};
-    use eggs_proto::{BadPolicyWire, InlinePolicy, PolicyKind, StripePolicy};
+    use eggs_proto::shard::{
+        AssignToHdd, ClearPolicy, SetPolicy, ShardChange, ShardQuery, ShardReply,
+    };
+    use eggs_proto::{AgePolicy, BadPolicyWire, InlinePolicy, PolicyKind, StripePolicy};
 
     use super::*;
     use crate::testing::{Bench, ROOT};
@@ -69,6 +75,46 @@ mod tests {
         assert_eq!(bench.change(clear.clone()), Ok(ShardReply::Done));
         assert_eq!(bench.change(clear), Ok(ShardReply::Done));
         assert_eq!(policies(&bench), [stripe]);
+    }
+
+    #[test]
+    fn a_new_kind_reaches_neither_old_replicas_nor_old_clients() {
+        let mut bench = Bench::new();
+        let (dir, policy) = (
+            ROOT,
+            Policy::Age(AgePolicy {
+                hdd_after_ms: Some(1),
+            }),
+        );
+        let set = SetPolicy {
+            dir,
+            policy: policy.clone(),
+        };
+        let level = std::mem::take(&mut bench.map.level);
+        let all: [ShardChange; 3] = [
+            set.clone().into(),
+            ClearPolicy {
+                dir,
+                kind: PolicyKind::Age,
+            }
+            .into(),
+            AssignToHdd {
+                file: dir,
+                offset: 0,
+            }
+            .into(),
+        ];
+        for change in all {
+            assert_eq!(
+                bench.prepare(PeerRole::Server, change).err(),
+                Some(Refusal::Unsupported)
+            );
+        }
+        bench.map.level = level;
+        bench.change(set).unwrap();
+        assert_eq!(policies(&bench), []);
+        let seen = bench.query(&ShardQuery::DirectoryAtLevel { dir, level });
+        assert!(matches!(seen, Ok(ShardReply::Directory(info)) if info.policies == [policy]));
     }
 
     #[test]

@@ -35,11 +35,13 @@ impl BlockRelocation<'_> {
     ) -> Vec<Option<BlockServiceId>> {
         let mut random = PlacementRandom::new(&context.entropy);
         let leaving = (self.indexes, self.indexes.len());
-        self.draw(context, sticky, leaving, &[], &mut random)
+        self.draw(context, (self.class, sticky), leaving, &[], &mut random)
     }
 
     /// Chooses services if each block may move or stay, because writing its successor may fail.
     /// They avoid the failure domains of all other blocks, old and new.
+    ///
+    /// A block that still waits for its move to the class of its extent may stay in its own class.
     pub(crate) fn choose_apart(
         &self,
         context: &PrepareContext<'_>,
@@ -50,7 +52,17 @@ impl BlockRelocation<'_> {
         for index in self.indexes {
             let taken: Vec<BlockServiceId> = chosen.iter().flatten().copied().collect();
             let leaving = (std::slice::from_ref(index), 1);
-            chosen.extend(self.draw(context, sticky, leaving, &taken, &mut random));
+            let old = blocks_at(self.blocks, leaving.0)
+                .find_map(|block| context.map.service(block.whereabouts()));
+            let fallback = old
+                .map(|disk| disk.class)
+                .filter(|class| *class != self.class);
+            let mut draw = |class| {
+                self.draw(context, (class, sticky), leaving, &taken, &mut random)
+                    .pop()
+                    .flatten()
+            };
+            chosen.push(draw(self.class).or_else(|| fallback.and_then(draw)));
         }
         chosen
     }
@@ -60,7 +72,7 @@ impl BlockRelocation<'_> {
     fn draw(
         &self,
         context: &PrepareContext<'_>,
-        sticky: &[BlockServiceId],
+        (class, sticky): (StorageClass, &[BlockServiceId]),
         (leaving, count): (&[u8], usize),
         taken: &[BlockServiceId],
         random: &mut PlacementRandom,
@@ -76,7 +88,7 @@ impl BlockRelocation<'_> {
         let occupied: BTreeSet<FailureDomainId> = others.iter().filter_map(domain).collect();
         let exclude = [&self.exclude[..], &others].concat();
         let demand = PlacementRequest {
-            class: self.class,
+            class,
             block_bytes: self.block_bytes,
             sticky,
             exclude: &exclude,

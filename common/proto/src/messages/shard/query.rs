@@ -55,7 +55,7 @@ pub enum ShardQuery {
         /// To read a transient file.
         cookie: Option<Cookie>,
     },
-    /// Facts that only directories have. → `Directory`
+    /// Facts that only directories have, with the policies of level 1. → `Directory`
     Directory {
         /// The directory.
         dir: InodeId,
@@ -147,5 +147,12 @@ pub enum ShardQuery {
         after: Option<TreeCursor>,
         /// Most directories and most children, at most `LIST_ENTRIES_MAX`.
         limit: u32,
+    },
+    /// Like `Directory`, with all policies that a level has. Since level 2. → `Directory`
+    DirectoryAtLevel {
+        /// The directory.
+        dir: InodeId,
+        /// The newest level that the sender can read.
+        level: crate::FeatureLevel,
     },
 }
