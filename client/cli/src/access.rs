@@ -126,9 +126,13 @@ fn default_secret(args: &Args, registry: &[SocketAddr]) -> Result<PathBuf, VerbF
     }
     let listening = |address: &SocketAddr| TcpStream::connect_timeout(address, PROBE).is_ok();
     if !registry.iter().any(listening) {
+        let start = if std::path::Path::new("/etc/eggsfs").is_dir() {
+            "`systemctl start --all 'eggsshuckle@*'` on that host"
+        } else {
+            "`eggsrun --dir ~/eggsfs`"
+        };
         let sentence = format!(
-            "cannot reach the cluster at {}: nothing listens there; start one with `eggsrun --dir DIR` or give \
-             --registry",
+            "cannot reach the cluster at {}: nothing listens there; give --registry, or start it: {start}",
             args.registry
         );
         return Err(VerbFailure::new(ExitStatus::Unreachable, sentence));

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientError, FollowLast, Resolved};
 use eggs_proto::{Name, NewAttributes};
-use rustix::fs::Mode;
+use rustix::fs::{FileType, Mode};
 
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::OutputFormat;
@@ -76,6 +76,18 @@ pub(crate) fn attributes(mode: u32) -> NewAttributes {
         mtime: None,
         atime: None,
     }
+}
+
+/// The mode for a copy that this user owns. Another owner's program must not run as this user.
+/// A directory, which the type in `mode` tells, keeps its setgid bit.
+pub(crate) fn copied_mode(mode: u32, uid: u32, gid: u32) -> u32 {
+    let mut kept = Mode::from_raw_mode(0o7777);
+    kept.set(Mode::SUID, uid == rustix::process::getuid().as_raw());
+    kept.set(
+        Mode::SGID,
+        FileType::from_raw_mode(mode).is_dir() || gid == rustix::process::getgid().as_raw(),
+    );
+    mode & kept.as_raw_mode()
 }
 
 /// The umask of the process. Reading it means setting it.

@@ -103,7 +103,7 @@ fn advice(error: &ClientError) -> &'static str {
             }
             Refusal::NoSnapshot => "; see `eggscli history`",
             Refusal::Forbidden => "; this needs the cluster secret",
-            Refusal::Denied(_) => "; `eggscli identity list` shows the rights of an identity",
+            Refusal::Denied(_) => "; ask your operator for the rights",
             Refusal::WrongShard
             | Refusal::BadCookie
             | Refusal::NotTransient
@@ -121,9 +121,11 @@ fn advice(error: &ClientError) -> &'static str {
             | Refusal::AttributesFull => "",
         },
         ClientError::Unreachable { .. } | ClientError::Deadline { .. } => {
-            "; check that the cluster runs (`eggsrun --dir DIR status`) and that --registry is right"
+            "; check --registry, and that its hosts run the registry: `pgrep -a eggsshuckle`"
         }
-        ClientError::Unauthorized { .. } => "; give this cluster's secret with --secret-file",
+        ClientError::Unauthorized { .. } => {
+            "; --secret-file needs this cluster's secret, or a valid credential of an identity"
+        }
         ClientError::Block { .. }
         | ClientError::TooFewBlocks { .. }
         | ClientError::UnknownService(_)

@@ -14,6 +14,7 @@ mod format;
 mod known_registry;
 mod meta;
 mod output;
+mod partial_file;
 mod progress;
 mod request_trace;
 mod tree_copy;

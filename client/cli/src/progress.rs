@@ -4,13 +4,19 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 
 /// Shows the bytes of a copy, with the remaining time if the total is known.
 pub(crate) fn copy_bar(what: String, total: Option<u64>) -> ProgressBar {
-    const KNOWN: &str =
-        "{msg}: {bar:20} {percent}% of {binary_total_bytes}, {binary_bytes_per_sec}, {eta} left";
-    const UNKNOWN: &str = "{msg}: {binary_bytes}, {binary_bytes_per_sec}";
-    match total {
-        Some(total) => styled(ProgressBar::new(total), KNOWN).with_message(what),
-        None => styled(ProgressBar::no_length(), UNKNOWN).with_message(what),
+    const TEMPLATE: &str = "{msg}: {binary_bytes}, {binary_bytes_per_sec}";
+    let bar = styled(ProgressBar::no_length(), TEMPLATE).with_message(what);
+    if let Some(total) = total {
+        show_total(&bar, total);
     }
+    bar
+}
+
+/// Adds the remaining time to the bar of a copy.
+pub(crate) fn show_total(bar: &ProgressBar, total: u64) {
+    const TEMPLATE: &str =
+        "{msg}: {bar:20} {percent}% of {binary_total_bytes}, {binary_bytes_per_sec}, {eta} left";
+    styled(bar.clone(), TEMPLATE).set_length(total);
 }
 
 /// Shows how many things are done, with the remaining time.

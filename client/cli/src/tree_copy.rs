@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use eggs_client::Client;
+use eggs_proto::InodeId;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use indicatif::ProgressBar;
 use serde_json::json;
@@ -9,7 +11,7 @@ use serde_json::json;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::size::show_size;
 use crate::output::{OutputFormat, VerbOutput};
-use crate::progress::copy_bar;
+use crate::progress::{copy_bar, show_total};
 
 /// Files copied in parallel.
 const IN_FLIGHT: usize = 16;
@@ -46,10 +48,17 @@ impl From<bool> for ExtraEntries {
 /// Result for one file or symlink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CopyResult {
-    /// It was copied.
-    Yes,
+    /// It was copied, with so many bytes.
+    Yes(u64),
     /// The target had it already.
     Unchanged,
+}
+
+/// The failure for what no command copies.
+pub(crate) fn special_file(path: impl std::fmt::Display) -> VerbFailure {
+    VerbFailure::usage(format!(
+        "cannot copy {path}: it is a pipe, a socket or a device"
+    ))
 }
 
 impl TreeCopy {
@@ -84,9 +93,26 @@ impl TreeCopy {
         Ok(())
     }
 
-    /// Counts written bytes.
+    /// Shows the time left once `total` knows the bytes of the source. Only a terminal needs them.
+    pub(crate) fn expect(&self, total: impl Future<Output = Option<u64>> + Send + 'static) {
+        let progress = self.progress.clone();
+        if !progress.is_hidden() {
+            tokio::spawn(async move {
+                if let Some(total) = total.await.filter(|total| *total > 0) {
+                    show_total(&progress, total);
+                }
+            });
+        }
+    }
+
+    /// Like [`TreeCopy::expect`], for a source in the cluster.
+    pub(crate) fn expect_tree(&self, client: &Client, dir: InodeId) {
+        let client = client.clone();
+        self.expect(async move { client.tree(dir).await.ok()?.current.bytes.try_into().ok() });
+    }
+
+    /// Counts bytes that were written, or that the target had already.
     pub(crate) fn add(&self, bytes: u64) {
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
         self.progress.inc(bytes);
     }
 
@@ -101,7 +127,10 @@ impl TreeCopy {
         outcome: Result<CopyResult, VerbFailure>,
     ) -> Result<(), VerbFailure> {
         match outcome {
-            Ok(CopyResult::Yes) => self.files.fetch_add(1, Ordering::Relaxed),
+            Ok(CopyResult::Yes(bytes)) => {
+                self.bytes.fetch_add(bytes, Ordering::Relaxed);
+                self.files.fetch_add(1, Ordering::Relaxed)
+            }
             Ok(CopyResult::Unchanged) => self.unchanged.fetch_add(1, Ordering::Relaxed),
             Err(VerbFailure::BrokenPipe) => return Err(VerbFailure::BrokenPipe),
             Err(VerbFailure::Said { sentence, .. }) => {

@@ -23,6 +23,7 @@ fn one_cluster_from_start_to_second_start() -> Result<()> {
     cluster.wait_healthy()?;
     command_line(&cluster)?;
     trees(&cluster)?;
+    careful_copies(&cluster)?;
     shells(&cluster)?;
     names_and_attributes(&cluster)?;
     open_files(&cluster)?;
@@ -31,6 +32,7 @@ fn one_cluster_from_start_to_second_start() -> Result<()> {
     many_entries(&cluster)?;
     dashboard(&cluster)?;
     let before = listing(&cluster)?;
+    let handle = file_handle(&cluster, "")?;
     cluster.eggsrun(&["stop"])?.ok()?;
     assert!(cluster.process_names()?.is_empty(), "processes are left");
     cluster.start_again()?;
@@ -38,6 +40,48 @@ fn one_cluster_from_start_to_second_start() -> Result<()> {
         listing(&cluster)?,
         before,
         "the tree is another one after a restart"
+    );
+    if rustix::process::getuid().is_root() {
+        assert_eq!(file_handle(&cluster, &handle)?, "some text");
+    }
+    Ok(())
+}
+
+/// Makes the handle of a file as an NFS server does, or reads the file by that handle.
+fn file_handle(cluster: &TestCluster, handle: &str) -> Result<String> {
+    let script = "
+import ctypes as c, os, sys
+libc, handle = c.CDLL(None), c.create_string_buffer(bytes([128]), 136)
+if sys.argv[1:]:
+    file = libc.open_by_handle_at(os.open('.', 0), bytes.fromhex(sys.argv[1]), 0)
+    print(os.read(file, 99).decode(), end='')
+else:
+    assert libc.name_to_handle_at(os.open('.', 0), b'cli/small', handle, c.byref(c.c_int()), 0) == 0
+    print(handle.raw.hex())";
+    cluster
+        .shell("bash", &format!("python3 -c \"{script}\" {handle}"))?
+        .ok()
+}
+
+/// Copies give no rights that the source lacks, and follow changes of kinds.
+fn careful_copies(cluster: &TestCluster) -> Result<()> {
+    let script = "set -ex; PATH=$0:$PATH; mount=$1; mode() { test $(stat -c %a $1) = $2; }
+        mkdir -m 700 own own/dir; echo a > own/file; echo b > own/program
+        if chown 1000:1000 own/program && test $(id -u) = 0; then chmod 6755 own/program; else chmod 755 own/program; fi
+        eggscli put -r own /own; mode $mount/own/program 755
+        eggscli get -r /own back; mode back 700
+        eggscli cp -r /own /own2; chmod 600 $mount/own/file; eggscli cp -r /own /own2; mode $mount/own2/file 600
+        for name in file dir; do rm -r $mount/own/$name; ln -s program $mount/own/$name; done
+        eggscli sync --delete eggsfs:/own back; diff -r --no-dereference $mount/own back
+        eggscli get -r /own/program single; cmp single own/program";
+    let mut bash = cluster.program("/bin/bash");
+    bash.args(["-c", script])
+        .args([eggs_harness::program_dir()?, cluster.mount()]);
+    let said = bash.current_dir(cluster.scratch()?).output()?;
+    assert!(
+        said.status.success(),
+        "{}",
+        String::from_utf8_lossy(&said.stderr)
     );
     Ok(())
 }

@@ -6,15 +6,22 @@ use std::os::unix::ffi::OsStrExt as _;
 
 use eggs_client::{FollowLast, Resolved, TreeEntry};
 use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, Attributes, InodeId, InodeKind, Name, NewAttributes};
+use eggs_proto::{
+    AttributeChange, Attributes, InodeId, InodeKind, Name, NewAttributes, SpecialKind,
+};
+use rustix::fs::FileType;
 
 use super::put;
-use crate::context::{VerbContext, attributes, show};
+use super::put_tree::copy_mode;
+use crate::context::{VerbContext, attributes, copied_mode, show};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::tree_copy::{CopyResult, ExtraEntries, TreeCopy};
+use crate::progress::copy_bar;
+use crate::tree_copy::{CopyResult, ExtraEntries, TreeCopy, special_file};
 
 /// Entries collected before copying starts.
 const BATCH: usize = 256;
+/// Bytes between two updates of the progress bar, at least.
+const STEP_BYTES: u64 = 256 << 20;
 
 pub(crate) async fn run(
     context: &VerbContext,
@@ -35,10 +42,12 @@ pub(crate) async fn run(
         .map(|name| OsStr::from_bytes(name.as_bytes()));
     let place = put::destination(context, target, name).await?;
     let (dir, name, shown) = (place.dir, &place.name, show(target));
+    let progress = copy_bar(show(source), Some(found.attributes.size));
     file(
         context,
         (found.inode, &found.attributes),
         (dir, name, &shown),
+        |bytes| progress.inc(bytes),
     )
     .await?;
     Ok(ExitStatus::Fine)
@@ -46,8 +55,17 @@ pub(crate) async fn run(
 
 /// A copy keeps mode and time, but belongs to the user who copies.
 fn like(attributes_there: &Attributes) -> NewAttributes {
+    let kind = if attributes_there.inode.is_directory() {
+        FileType::Directory
+    } else {
+        FileType::RegularFile
+    };
     NewAttributes {
-        mode: attributes_there.mode & 0o7777,
+        mode: copied_mode(
+            kind.as_raw_mode() | attributes_there.mode,
+            attributes_there.uid,
+            attributes_there.gid,
+        ),
         mtime: Some(attributes_there.mtime),
         ..attributes(0)
     }
@@ -57,21 +75,43 @@ async fn file(
     context: &VerbContext,
     (inode, there): (InodeId, &Attributes),
     (dir, name, shown): (InodeId, &Name, &str),
+    add: impl Fn(u64),
 ) -> Result<(), VerbFailure> {
     let failed = |error| VerbFailure::remote("write", shown, &error);
+    if SpecialKind::of_mode(there.mode).is_some() {
+        return Err(special_file(shown));
+    }
     if inode.kind() == InodeKind::Symlink {
         let text = context.client.read_link(inode).await.map_err(failed)?;
         let made = context.client.symlink(dir, name, &text, like(there));
         return made.await.map(drop).map_err(failed);
     }
     let mut writer = context.client.create(dir, like(there), &name.to_string());
-    let copied = match writer.append_from(inode, 0..there.size).await {
-        Ok(()) => {
-            let change = AttributeChange::default();
-            writer.link(name, Replace::Files, change).await.map(drop)
+    let copied = async {
+        // A step ends with an extent, because only whole extents are shared.
+        let is_large = there.size > STEP_BYTES;
+        let extents = if is_large {
+            context.client.extents(inode).await?
+        } else {
+            Vec::new()
+        };
+        for end in extents
+            .iter()
+            .map(|extent| extent.offset)
+            .chain([there.size])
+        {
+            let done = writer.len();
+            if end - done >= STEP_BYTES || end == there.size {
+                writer.append_from(inode, done..end).await?;
+                add(end - done);
+            }
         }
-        Err(error) => Err(error),
-    };
+        writer
+            .link(name, Replace::Files, AttributeChange::default())
+            .await
+            .map(drop)
+    }
+    .await;
     if copied.is_err() {
         let _ = writer.scrap().await; // an abandoned transient file goes by itself
     }
@@ -84,6 +124,7 @@ async fn tree(
     target: &OsStr,
 ) -> Result<ExitStatus, VerbFailure> {
     let copy = TreeCopy::new(show(source), ExtraEntries::Keep);
+    copy.expect_tree(&context.client, found.inode);
     let own_name = found
         .name
         .as_ref()
@@ -136,14 +177,17 @@ async fn subdirectory(
     source: InodeId,
 ) -> Result<InodeId, VerbFailure> {
     let failed = |error| VerbFailure::remote("copy", name, &error);
+    let new = like(&context.client.stat(source).await.map_err(failed)?);
     match context.client.lookup(dir, name).await {
-        Ok(there) if there.inode.is_directory() => return Ok(there.inode),
+        Ok(there) if there.inode.is_directory() => {
+            copy_mode(context, new, there).await.map_err(failed)?;
+            return Ok(there.inode);
+        }
         Ok(_) => return Err(failed(eggs_proto::Refusal::NotDirectory.into())),
         Err(error) if error.is_not_found() => {}
         Err(error) => return Err(failed(error)),
     }
-    let there = context.client.stat(source).await.map_err(failed)?;
-    let made = context.client.make_directory(dir, name, like(&there)).await;
+    let made = context.client.make_directory(dir, name, new).await;
     let made = made.map_err(failed)?;
     copy.made_directory();
     Ok(made)
@@ -171,7 +215,10 @@ async fn one(
                     && there.inode.kind() == inode.kind()
             });
             if same {
-                return Ok(CopyResult::Unchanged);
+                copy.add(attributes.size);
+                return copy_mode(context, like(&attributes), there)
+                    .await
+                    .map_err(failed);
             }
             if inode.kind() == InodeKind::Symlink {
                 let removed = context.client.unlink(dir, &name, Some(there.inode)).await;
@@ -181,7 +228,12 @@ async fn one(
         Err(error) if error.is_not_found() => {}
         Err(error) => return Err(failed(error)),
     }
-    file(context, (inode, &attributes), (dir, &name, &shown)).await?;
-    copy.add(attributes.size);
-    Ok(CopyResult::Yes)
+    file(
+        context,
+        (inode, &attributes),
+        (dir, &name, &shown),
+        |bytes| copy.add(bytes),
+    )
+    .await?;
+    Ok(CopyResult::Yes(attributes.size))
 }

@@ -1,14 +1,11 @@
-//! `get`: copies a file out of the cluster. The local file appears atomically. Devices and pipes are
-//! written to.
+//! `get`: copies a file out of the cluster. The local file appears atomically. Devices and pipes
+//! are written to.
 
 use std::ffi::OsStr;
-use std::fs::{File, FileTimes, Metadata, OpenOptions, Permissions};
-use std::io::Write as _;
+use std::fs::{File, Metadata, OpenOptions};
+use std::io::{self, Write as _};
 use std::os::unix::ffi::OsStrExt as _;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, SystemTime};
 
 use eggs_client::{FileReader, Resolved};
 use eggs_proto::Attributes;
@@ -19,6 +16,7 @@ use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::time::PointInTime;
 use crate::output::{OutputFormat, VerbOutput};
+use crate::partial_file::PartialFile;
 use crate::progress::copy_bar;
 
 pub(crate) async fn run(
@@ -43,8 +41,8 @@ pub(crate) async fn run(
     let target = target(local, &found);
     let progress = copy_bar(show(path), Some(reader.size()));
     let add = |bytes| progress.inc(bytes);
-    let copy = LocalCopy::to_what_is_there(&target)?;
-    copy_file(&reader, &show(path), (copy, &found.attributes), add).await?;
+    let copy = LocalCopy::to_what_is_there(&target, &found.attributes)?;
+    copy_file(&reader, &show(path), copy, add).await?;
     drop(progress);
     if context.format == OutputFormat::Json {
         output.json(&json!({ "local": target.display().to_string(), "size": reader.size() }))?;
@@ -57,10 +55,14 @@ pub(crate) async fn run(
 pub(crate) async fn copy_file(
     reader: &FileReader,
     shown: &str,
-    (mut copy, attributes): (LocalCopy, &Attributes),
+    mut copy: LocalCopy,
     mut add: impl FnMut(u64),
 ) -> Result<(), VerbFailure> {
-    let mut at = 0;
+    let mut at = match &copy.file {
+        LocalFile::InPlace(_) => 0,
+        LocalFile::Hidden(file) => file.written(),
+    };
+    add(at);
     while at < reader.size() {
         let read = reader.read_at(at, READ_BYTES).await;
         let bytes = read.map_err(|error| VerbFailure::remote("read", shown, &error))?;
@@ -68,7 +70,7 @@ pub(crate) async fn copy_file(
         copy.write(&bytes)?;
         add(bytes.len() as u64);
     }
-    copy.finish(attributes)
+    copy.finish()
 }
 
 fn target(local: &Path, found: &Resolved) -> PathBuf {
@@ -80,79 +82,61 @@ fn target(local: &Path, found: &Resolved) -> PathBuf {
 
 /// A local file that is being written.
 pub(crate) struct LocalCopy {
-    file: File,
-    /// Its name until it is complete. `None` for a device or pipe, which is written in place.
-    temporary: Option<TemporaryName>,
+    file: LocalFile,
     target: PathBuf,
 }
 
-/// The name of a temporary file. Dropping it removes the file.
-struct TemporaryName(PathBuf);
-
-impl Drop for TemporaryName {
-    fn drop(&mut self) {
-        // After the rename, there is nothing to remove. After a failure, nothing more to say.
-        let _ = std::fs::remove_file(&self.0);
-    }
+enum LocalFile {
+    /// A device or pipe.
+    InPlace(File),
+    Hidden(PartialFile),
 }
 
 impl LocalCopy {
     /// Writes to a device, to a pipe, or to the target of a symlink. Another file is replaced.
-    fn to_what_is_there(target: &Path) -> Result<Self, VerbFailure> {
-        let failed = |error| VerbFailure::local("write", target.display(), &error);
+    fn to_what_is_there(target: &Path, source: &Attributes) -> Result<Self, VerbFailure> {
         if is_written_in_place(target) {
             // A regular file in `/dev/fd` is one that a shell writes to, perhaps with content.
             let file = OpenOptions::new().append(true).open(target);
-            return Ok(Self {
-                file: file.map_err(failed)?,
-                temporary: None,
-                target: target.to_owned(),
-            });
+            return Self::new(target, file.map(LocalFile::InPlace));
         }
         let followed = target.canonicalize();
-        Self::replacing(&followed.unwrap_or_else(|_| target.to_owned()))
+        Self::replacing(&followed.unwrap_or_else(|_| target.to_owned()), source)
     }
 
     /// Replaces what has this name, once the copy is complete. A symlink is not followed.
-    pub(crate) fn replacing(target: &Path) -> Result<Self, VerbFailure> {
-        let failed = |error| VerbFailure::local("write", target.display(), &error);
-        // The name does not contain the target's name, which may already have the maximum length.
-        static COPIES: AtomicU64 = AtomicU64::new(0);
-        let number = COPIES.fetch_add(1, Ordering::Relaxed);
-        let hidden = format!(".eggscli-{}-{number}", std::process::id());
-        let temporary = target.with_file_name(hidden);
-        let file = File::create_new(&temporary).map_err(failed)?;
+    pub(crate) fn replacing(target: &Path, source: &Attributes) -> Result<Self, VerbFailure> {
+        Self::new(
+            target,
+            PartialFile::open(target, source).map(LocalFile::Hidden),
+        )
+    }
+
+    fn new(target: &Path, file: io::Result<LocalFile>) -> Result<Self, VerbFailure> {
         Ok(Self {
-            file,
-            temporary: Some(TemporaryName(temporary)),
+            file: writing(target, file)?,
             target: target.to_owned(),
         })
     }
 
     fn write(&mut self, bytes: &[u8]) -> Result<(), VerbFailure> {
-        let written = self.file.write_all(bytes);
-        written.map_err(|error| self.failed(&error))
-    }
-
-    fn finish(self, attributes: &Attributes) -> Result<(), VerbFailure> {
-        let Some(TemporaryName(temporary)) = &self.temporary else {
-            return Ok(());
+        let written = match &mut self.file {
+            LocalFile::InPlace(file) => file.write_all(bytes),
+            LocalFile::Hidden(file) => file.append(bytes),
         };
-        let nanos = u64::try_from(attributes.mtime.0).unwrap_or(0);
-        let modified = SystemTime::UNIX_EPOCH + Duration::from_nanos(nanos);
-        let mode = Permissions::from_mode(attributes.mode & 0o777);
-        let done = self
-            .file
-            .set_permissions(mode)
-            .and_then(|()| self.file.set_times(FileTimes::new().set_modified(modified)))
-            .and_then(|()| self.file.sync_all())
-            .and_then(|()| std::fs::rename(temporary, &self.target));
-        done.map_err(|error| self.failed(&error))
+        writing(&self.target, written)
     }
 
-    fn failed(&self, error: &std::io::Error) -> VerbFailure {
-        VerbFailure::local("write", self.target.display(), error)
+    fn finish(self) -> Result<(), VerbFailure> {
+        match self.file {
+            LocalFile::InPlace(_) => Ok(()),
+            LocalFile::Hidden(file) => writing(&self.target, file.finish(&self.target)),
+        }
     }
+}
+
+fn writing<T>(target: &Path, result: io::Result<T>) -> Result<T, VerbFailure> {
+    result.map_err(|error| VerbFailure::local("write", target.display(), &error))
 }
 
 /// Returns true for what a rename would destroy: devices, pipes, and names of open files.
@@ -168,29 +152,15 @@ mod tests {
     use std::io::Read as _;
     use std::os::fd::AsRawFd as _;
 
-    use eggs_proto::{FileTime, InodeId};
     use rustix::fs::{CWD, FileType, Mode, mknodat};
 
     use super::*;
-
-    const ATTRIBUTES: Attributes = Attributes {
-        inode: InodeId::ROOT,
-        size: 3,
-        physical_bytes: 0,
-        links: 1,
-        mode: 0o640,
-        uid: 0,
-        gid: 0,
-        mtime: FileTime(0),
-        ctime: FileTime(0),
-        atime: FileTime(0),
-        created: FileTime(0),
-    };
+    use crate::partial_file::tests::SOURCE;
 
     fn copy(target: &Path) {
-        let mut copy = LocalCopy::to_what_is_there(target).unwrap();
+        let mut copy = LocalCopy::to_what_is_there(target, &SOURCE).unwrap();
         copy.write(b"new").unwrap();
-        copy.finish(&ATTRIBUTES).unwrap();
+        copy.finish().unwrap();
     }
 
     #[test]
@@ -222,12 +192,12 @@ mod tests {
         copy(Path::new(&format!("/dev/fd/{}", appended.as_raw_fd())));
         assert_eq!(std::fs::read(&file).unwrap(), b"newnew");
 
-        let mut exact = LocalCopy::replacing(&link).unwrap();
+        let mut exact = LocalCopy::replacing(&link, &SOURCE).unwrap();
         exact.write(b"exact").unwrap();
-        exact.finish(&ATTRIBUTES).unwrap();
+        exact.finish().unwrap();
         assert!(!link.is_symlink());
 
-        let begun = LocalCopy::replacing(&file).unwrap();
+        let begun = LocalCopy::replacing(&file, &SOURCE).unwrap();
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 4);
         drop(begun);
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 3);

@@ -12,13 +12,14 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use eggs_client::TreeEntry;
+use eggs_client::{FollowLast, TreeEntry};
 use eggs_proto::{Attributes, InodeId, InodeKind, LIST_ENTRIES_MAX, Name, SpecialKind};
 
 use super::get::{self, LocalCopy};
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::tree_copy::{CopyResult, ExtraEntries, TreeCopy};
+use crate::partial_file::partial_name;
+use crate::tree_copy::{CopyResult, ExtraEntries, TreeCopy, special_file};
 
 /// Entries collected before copying starts.
 const BATCH: usize = 256;
@@ -29,10 +30,16 @@ pub(crate) async fn run(
     local: &Path,
     extra: ExtraEntries,
 ) -> Result<ExitStatus, VerbFailure> {
-    let found = context.directory(path, "read").await?;
+    let found = context.resolve(path, FollowLast::Yes, "read").await?;
+    if !found.inode.is_directory() {
+        return get::run(context, path, None, local).await;
+    }
     let copy = TreeCopy::new(show(path), extra);
+    copy.expect_tree(&context.client, found.inode);
     if !local.is_dir() {
-        let made = fs::create_dir(local);
+        let made = DirBuilder::new()
+            .mode(found.attributes.mode & 0o777 | 0o700)
+            .create(local);
         made.map_err(|error| VerbFailure::local("make", local.display(), &error))?;
         copy.made_directory();
     } else if copy.removes_extra() {
@@ -110,6 +117,12 @@ async fn remove_extra(
         let page = context.client.list(dir, after, LIST_ENTRIES_MAX).await;
         let page = page.map_err(|error| VerbFailure::remote("list", local.display(), &error))?;
         after = page.cursor();
+        // Interrupted downloads stay, so that they continue.
+        let partial = page
+            .entries
+            .iter()
+            .map(|entry| partial_name(entry.name.as_bytes()));
+        names.extend(partial.flat_map(Name::new));
         names.extend(page.entries.into_iter().map(|entry| entry.name));
         if !page.more {
             break;
@@ -145,11 +158,7 @@ async fn file(
     let failed = |error| VerbFailure::remote("read", &shown, &error);
     let mode = entry.dentry.attributes.map_or(0, |known| known.mode);
     if SpecialKind::of_mode(mode).is_some() {
-        let sentence = format!("cannot copy {shown}: it is a pipe, a socket or a device");
-        return Err(VerbFailure::usage(sentence));
-    }
-    if inode.kind() == InodeKind::Symlink {
-        return symlink(context, inode, (&shown, &target)).await;
+        return Err(special_file(shown));
     }
     let attributes = match entry.dentry.attributes {
         Some(attributes) => attributes,
@@ -161,14 +170,18 @@ async fn file(
             removed.map_err(|error| VerbFailure::local("remove", target.display(), &error));
         copy.count_removed(removed)?;
     }
+    if inode.kind() == InodeKind::Symlink {
+        return symlink(context, inode, (&shown, &target)).await;
+    }
     if is_same(&target, &attributes) {
+        copy.add(attributes.size);
         return update_mode(&target, attributes.mode);
     }
     let reader = context.client.open(inode).await.map_err(failed)?;
     let add = |bytes| copy.add(bytes);
-    let local = LocalCopy::replacing(&target)?;
-    get::copy_file(&reader, &shown, (local, &attributes), add).await?;
-    Ok(CopyResult::Yes)
+    let local = LocalCopy::replacing(&target, &attributes)?;
+    get::copy_file(&reader, &shown, local, add).await?;
+    Ok(CopyResult::Yes(reader.size()))
 }
 
 /// Takes away the permissions that the cluster does not give: what has become private must not stay
@@ -181,7 +194,7 @@ fn update_mode(target: &Path, mode: u32) -> Result<CopyResult, VerbFailure> {
         return Ok(CopyResult::Unchanged);
     }
     fs::set_permissions(target, Permissions::from_mode(local ^ extra)).map_err(failed)?;
-    Ok(CopyResult::Yes)
+    Ok(CopyResult::Yes(0))
 }
 
 fn is_same(target: &Path, attributes: &Attributes) -> bool {
@@ -202,9 +215,9 @@ async fn symlink(
     let failed = |error| VerbFailure::local("write", target.display(), &error);
     match fs::read_link(target) {
         Ok(there) if there == text => return Ok(CopyResult::Unchanged),
-        Ok(_) => fs::remove_file(target).map_err(failed)?,
-        Err(_) => {}
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Ok(_) | Err(_) => fs::remove_file(target).map_err(failed)?,
     }
     std::os::unix::fs::symlink(text, target).map_err(failed)?;
-    Ok(CopyResult::Yes)
+    Ok(CopyResult::Yes(0))
 }

@@ -12,7 +12,7 @@ use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, FileTime, InodeId, Name, NewAttributes};
 use serde_json::json;
 
-use crate::context::{VerbContext, attributes, show};
+use crate::context::{VerbContext, attributes, copied_mode, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput};
 use crate::progress::copy_bar;
@@ -189,7 +189,7 @@ impl CopySource {
         }
         let mtime = metadata.mtime().saturating_mul(1_000_000_000) + metadata.mtime_nsec();
         let attributes = NewAttributes {
-            mode: metadata.mode() & 0o7777,
+            mode: copied_mode(metadata.mode(), metadata.uid(), metadata.gid()),
             mtime: metadata.is_file().then_some(FileTime(mtime)),
             ..attributes(0)
         };

@@ -17,9 +17,9 @@ use eggs_proto::{AttributeChange, InodeId, InodeKind, LIST_ENTRIES_MAX, Name, Ne
 
 use super::put::{self, CopySource, CopyTarget};
 use super::rm;
-use crate::context::{VerbContext, attributes, show};
+use crate::context::{VerbContext, attributes, copied_mode, show};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::tree_copy::{CopyResult, ExtraEntries, TreeCopy};
+use crate::tree_copy::{CopyResult, ExtraEntries, TreeCopy, special_file};
 
 /// A local directory with its target.
 struct DirectoryPair {
@@ -41,6 +41,7 @@ pub(crate) async fn run(
         return put::run(context, local, path).await;
     }
     let copy = TreeCopy::new(local.display().to_string(), extra);
+    copy.expect(bytes_below(local.to_owned()));
     let mut left = vec![DirectoryPair {
         local: local.to_owned(),
         remote: put::directory(context, &copy, (local.file_name(), like(&metadata)), path).await?,
@@ -55,9 +56,26 @@ pub(crate) async fn run(
     copy.finish(context.format)
 }
 
+/// Adds up the sizes of all files. The copy itself reports what cannot be read.
+async fn bytes_below(top: PathBuf) -> Option<u64> {
+    let (mut left, mut bytes) = (vec![top], 0);
+    while let Some(dir) = left.pop() {
+        let Ok(mut entries) = tokio::fs::read_dir(dir).await else {
+            continue;
+        };
+        while let Some(entry) = entries.next_entry().await.ok()? {
+            match entry.metadata().await {
+                Ok(found) if found.is_dir() => left.push(entry.path()),
+                found => bytes += found.map_or(0, |found| found.len()),
+            }
+        }
+    }
+    Some(bytes)
+}
+
 fn like(metadata: &Metadata) -> NewAttributes {
     NewAttributes {
-        mode: metadata.mode() & 0o7777,
+        mode: copied_mode(metadata.mode(), metadata.uid(), metadata.gid()),
         ..attributes(0)
     }
 }
@@ -104,9 +122,11 @@ async fn directory(
             continue;
         }
         let remote = match known {
-            Some(dentry) if dentry.inode.is_directory() => copy_mode(context, &metadata, dentry)
-                .await
-                .map(|_| dentry.inode),
+            Some(dentry) if dentry.inode.is_directory() => {
+                copy_mode(context, like(&metadata), dentry)
+                    .await
+                    .map(|_| dentry.inode)
+            }
             Some(_) => Err(eggs_proto::Refusal::NotDirectory.into()),
             None => {
                 let made = context
@@ -134,13 +154,13 @@ async fn directory(
     Ok(below)
 }
 
-/// Gives an entry the local permissions: what has become private must not stay readable.
-async fn copy_mode(
+/// Gives an entry the permissions of its source: what has become private must not stay readable.
+pub(super) async fn copy_mode(
     context: &VerbContext,
-    local: &Metadata,
+    source: NewAttributes,
     there: Dentry,
 ) -> Result<CopyResult, ClientError> {
-    let mode = Some(local.mode() & 0o7777);
+    let mode = Some(source.mode);
     if there.attributes.map(|there| there.mode & 0o7777) == mode {
         return Ok(CopyResult::Unchanged);
     }
@@ -149,7 +169,7 @@ async fn copy_mode(
         ..AttributeChange::default()
     };
     context.client.set_attributes(there.inode, change).await?;
-    Ok(CopyResult::Yes)
+    Ok(CopyResult::Yes(0))
 }
 
 async fn remove(
@@ -197,11 +217,7 @@ async fn file(
         return symlink(context, &local, (dir, &name, &shown), known).await;
     }
     if !kind.is_file() {
-        let sentence = format!(
-            "cannot copy {}: it is a pipe, a socket or a device",
-            local.display()
-        );
-        return Err(VerbFailure::usage(sentence));
+        return Err(special_file(local.display()));
     }
     let time = metadata.mtime().saturating_mul(1_000_000_000) + metadata.mtime_nsec();
     let same = known.and_then(|dentry| dentry.attributes).filter(|there| {
@@ -210,7 +226,8 @@ async fn file(
             && there.mtime.0 == time
     });
     if let Some(there) = same.and(known) {
-        let copied = copy_mode(context, &metadata, there).await;
+        copy.add(metadata.len());
+        let copied = copy_mode(context, like(&metadata), there).await;
         return copied.map_err(|error| VerbFailure::remote("change", &shown, &error));
     }
     let source = CopySource::open(&local).await?;
@@ -220,8 +237,8 @@ async fn file(
         shown,
     };
     let add = |bytes| copy.add(bytes);
-    put::copy_file(&context.client, (source, &local), &target, add).await?;
-    Ok(CopyResult::Yes)
+    let (_, size) = put::copy_file(&context.client, (source, &local), &target, add).await?;
+    Ok(CopyResult::Yes(size))
 }
 
 async fn symlink(
@@ -250,5 +267,5 @@ async fn symlink(
     }
     let made = context.client.symlink(dir, name, target, attributes(0o777));
     made.await.map_err(failed)?;
-    Ok(CopyResult::Yes)
+    Ok(CopyResult::Yes(0))
 }

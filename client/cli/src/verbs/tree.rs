@@ -11,6 +11,9 @@ use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::size::show_size;
 use crate::output::{OutputFormat, VerbOutput};
 
+/// Larger directories are sorted in parts.
+const SORTED_MAX: usize = 100_000;
+
 /// The output, with its totals.
 struct TreeDrawing<'a> {
     context: &'a VerbContext,
@@ -67,7 +70,7 @@ impl TreeDrawing<'_> {
         level: u32,
     ) -> BoxFuture<'_, Result<(), VerbFailure>> {
         Box::pin(async move {
-            let mut after = None;
+            let (mut after, mut listed) = (None, Vec::new());
             loop {
                 let client = &self.context.client;
                 let page = client.list_with_attributes(dir, after, LIST_ENTRIES_MAX);
@@ -75,7 +78,12 @@ impl TreeDrawing<'_> {
                 let page = page.map_err(|error| VerbFailure::remote("list", &path, &error))?;
                 after = page.cursor();
                 let more = page.more;
-                let mut entries = page.entries.into_iter().peekable();
+                listed.extend(page.entries);
+                if more && listed.len() < SORTED_MAX {
+                    continue;
+                }
+                listed.sort_by(|one, other| one.name.cmp(&other.name));
+                let mut entries = listed.drain(..).peekable();
                 while let Some(entry) = entries.next() {
                     let is_last = entries.peek().is_none() && !more;
                     let path = format!("{}/{}", path.trim_end_matches('/'), show_name(&entry.name));
