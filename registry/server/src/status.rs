@@ -84,7 +84,8 @@ impl AppliedState {
     /// The cluster's health, with findings about this replica itself.
     pub(crate) fn health(&self) -> HealthReport {
         let mut findings = eggs_registry_state::health(&self.view).findings;
-        if self.leader.is_none() {
+        // A leader commits every second, unless it has lost its majority.
+        if self.leader.is_none() || (self.is_leader && self.age > OLD) {
             findings.push(HealthFinding {
                 code: "REGISTRY_WITHOUT_LEADER".into(),
                 severity: Severity::Down,

@@ -2,12 +2,11 @@
 
 import { ask } from "./console.js";
 import { badge, element, setText } from "./dom.js";
+import { describe, policyEditor } from "./policies.js";
 import { SERVICE_STATES, bytes, limit, moment, number } from "./words.js";
 
 const byId = (id) => document.getElementById(id);
 const dialog = byId("inspector");
-const DAY_MS = 24 * 3600000;
-const KEEP = [["forever", null], ["1 hour", DAY_MS / 24], ["1 day", DAY_MS], ["7 days", 7 * DAY_MS], ["30 days", 30 * DAY_MS], ["1 year", 365 * DAY_MS]];
 const ORIGINS = { here: "set here", inherited: "inherited", default: "default" };
 
 const fact = (name, ...value) => element("div", {}, element("dt", {}, name), element("dd", {}, ...value));
@@ -87,16 +86,6 @@ function versions(path, all, done) {
   return table("Versions", ["Created", "Replaced or deleted", "Size", ""], all.map(row));
 }
 
-function describe({ Snapshot, Extent, Class, Stripe, Inline, Age }) {
-  const span = (ms) => KEEP.find(([, value]) => value === ms)?.[0] ?? `${+(ms / DAY_MS).toFixed(2)} days`;
-  if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}`];
-  if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${limit(row.extent_bytes_max)}`).join(", ")];
-  if (Class) return ["Disks", `flash up to ${limit(Class.flash_bytes_max)}, then hard disks`];
-  if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${+(Age.hdd_after_ms / DAY_MS).toFixed(2)} days`];
-  if (Stripe) return ["Stripe", limit(Stripe.stripe_bytes)];
-  return ["In the metadata", `files up to ${limit(Inline.inline_bytes_max)}`];
-}
-
 function policies(path, all) {
   const box = element("div");
   const change = async (what) => box.replaceWith(policies(path, await ask("policies", "POST", { path, change: what })));
@@ -105,9 +94,9 @@ function policies(path, all) {
     const clear = origin === "here" ? action("Inherit again", () => change({ clear: kind })) : "";
     return [...describe(policy), ORIGINS[origin], clear];
   });
-  const keep = element("select", { "aria-label": "How long old versions are kept" }, ...KEEP.map(([name], at) => element("option", { value: at }, name)));
-  const set = action("Set", () => change({ set: { Snapshot: { keep_ms: KEEP[keep.value][1], keep_versions: null } } }));
-  box.append(table("Policies for new files", ["What", "Value", "Origin", ""], rows), element("p", {}, "Keep old versions ", keep, " ", set));
+  const editor = policyEditor(all.map(({ policy }) => policy));
+  const set = action("Set", async () => change({ set: editor.policy() }));
+  box.append(table("Policies", ["What", "Value", "Origin", ""], rows), element("p", { id: "policy" }, editor.form, " ", set));
   return box;
 }
 

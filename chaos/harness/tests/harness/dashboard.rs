@@ -110,7 +110,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
         "no quota",
         &format!("{}.includes('none')", text_of("quota")),
     )?;
-    browser.evaluate("document.querySelector('#inspector input').focus()")?;
+    browser.evaluate("document.querySelector('#quota + p input').focus()")?;
     browser.type_keys("2\t70\t\r")?;
     is(
         browser,
@@ -118,6 +118,20 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
         &format!("{}.includes('2 GiB, 70 files')", text_of("quota")),
     )?;
     assert!(cluster.cli(&["quota", "list"])?.ok()?.contains("/papers"));
+    // The second change keeps the number of versions.
+    for (keys, shown) in [
+        ("\t\t5\t\r", "1 day, at most 5"),
+        ("\t7\t\t\r", "7 days, at most 5"),
+        ("E\t1M=1+2\t\r", "1+2 up to 1 MiB"),
+    ] {
+        browser.evaluate("document.querySelector('#policy select').focus()")?;
+        browser.type_keys(keys)?;
+        is(
+            browser,
+            shown,
+            &format!("{}.includes('{shown}')", text_of("inspector")),
+        )?;
+    }
     click(browser, "#inspector", "Close")?;
 
     // Pauses and throttles the scrub by keyboard, on a narrow screen.

@@ -25,7 +25,7 @@ macro_rules! asset {
     };
 }
 
-const ASSETS: [EmbeddedFile; 16] = [
+const ASSETS: [EmbeddedFile; 17] = [
     asset!("/", HTML, "index.html"),
     asset!("/style.css", CSS, "style.css"),
     asset!("/favicon.svg", SVG, "favicon.svg"),
@@ -40,6 +40,7 @@ const ASSETS: [EmbeddedFile; 16] = [
     asset!("/console.js", SCRIPT, "console.js"),
     asset!("/files.js", SCRIPT, "files.js"),
     asset!("/inspect.js", SCRIPT, "inspect.js"),
+    asset!("/policies.js", SCRIPT, "policies.js"),
     asset!("/manage.js", SCRIPT, "manage.js"),
     asset!("/work.js", SCRIPT, "work.js"),
 ];

@@ -1,0 +1,67 @@
+// Policies in words, and a form for each kind.
+
+import { element } from "./dom.js";
+import { limit } from "./words.js";
+
+const DAY_MS = 24 * 3600000;
+const UNITS = { M: 2 ** 20, K: 2 ** 10, "": 1 };
+
+// The name and the value of a policy.
+export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age }) {
+  const span = (ms) => (ms === null ? "forever" : ms === DAY_MS ? "1 day" : `${+(ms / DAY_MS).toPrecision(3)} days`);
+  if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}`];
+  if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${limit(row.extent_bytes_max)}`).join(", ")];
+  if (Class) return ["Disks", `flash up to ${limit(Class.flash_bytes_max)}, then hard disks`];
+  if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${span(Age.hdd_after_ms)}`];
+  if (Stripe) return ["Stripe", limit(Stripe.stripe_bytes)];
+  return ["In the metadata", `files up to ${limit(Inline.inline_bytes_max)}`];
+}
+
+// A number of units. With a word for `none`, the field may be empty.
+const amount = (key, words, unit, none) => ({
+  key,
+  words,
+  attributes: { type: "number", min: 0, step: "any", ...(none ? { placeholder: none } : { required: "" }) },
+  show: (value) => (value === null ? "" : value / unit),
+  read: (text) => (text === "" ? null : Math.round(text * unit)),
+});
+
+function showRow({ extent_bytes_max: size, scheme }) {
+  const unit = Object.keys(UNITS).find((name) => size % UNITS[name] === 0);
+  return `${size / UNITS[unit]}${unit}=${scheme.data}+${scheme.parity}`;
+}
+
+function readRow(text) {
+  const [, size, unit, data, parity] = /^(\d+)([KM]?)=(\d\d?)\+(\d\d?)$/.exec(text.trim()) ?? [];
+  if (!size) throw new Error(`"${text}" is not a row such as 1M=4+4.`);
+  return { extent_bytes_max: size * UNITS[unit], scheme: { data: +data, parity: +parity } };
+}
+
+const FIELDS = {
+  Snapshot: [amount("keep_ms", "days", DAY_MS, "forever"), amount("keep_versions", "versions", 1, "all")],
+  Extent: [{ key: "rows", words: "size=data+parity", attributes: {}, show: (rows) => rows.map(showRow).join(), read: (text) => text.split(",").map(readRow) }],
+  Class: [amount("flash_bytes_max", "MiB at most on flash", UNITS.M)],
+  Stripe: [amount("stripe_bytes", "KiB", UNITS.K)],
+  Inline: [amount("inline_bytes_max", "KiB at most", UNITS.K)],
+  Age: [amount("hdd_after_ms", "days until they move", DAY_MS, "never")],
+};
+
+// A form that begins with the current values. `policy()` returns the chosen kind, or throws.
+export function policyEditor(current) {
+  const choice = element("select", { "aria-label": "Policy to change" }, ...current.map((policy) => element("option", {}, describe(policy)[0])));
+  const fields = element("span");
+  const editor = { form: element("span", {}, choice, " ", fields) };
+  const show = () => {
+    const [[kind, values]] = Object.entries(current[choice.selectedIndex]);
+    const inputs = FIELDS[kind].map((field) => [field, element("input", { ...field.attributes, value: field.show(values[field.key]) })]);
+    fields.replaceChildren(...inputs.map(([field, input]) => element("label", {}, input, ` ${field.words} `)));
+    const read = ([field, input]) => {
+      if (!input.checkValidity()) throw new Error(input.validationMessage);
+      return [field.key, field.read(input.value)];
+    };
+    editor.policy = () => ({ [kind]: Object.fromEntries(inputs.map(read)) });
+  };
+  choice.addEventListener("change", show);
+  show();
+  return editor;
+}
