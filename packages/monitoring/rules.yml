@@ -135,7 +135,7 @@ groups:
           summary: The registry has no leader.
           cause: Two of its three processes are down, or they cannot reach each other.
           effect: Files stay usable. The cluster notices no failed disk, and no process can join.
-          command: systemctl start 'eggsshuckle@*'
+          command: systemctl start --all 'eggsshuckle@*'
           advice: Type it on each registry host.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsregistrywithoutleader
       - alert: EggsfsRegistryOutOfTouch
@@ -158,8 +158,8 @@ groups:
           summary: Prometheus reaches no registry process.
           cause: All of them are down, or the scrape configuration has wrong addresses.
           effect: Most other alerts cannot fire.
-          command: curl -s http://10.0.0.1:7080/api/v1/targets
-          advice: Put in the address of a registry host. The answer lists all servers.
+          command: systemctl status --all 'eggsshuckle@*'
+          advice: Type it on a registry host. If the registry runs, check the addresses in the configuration of Prometheus.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsunwatched
 
   - name: eggsfs-disks
@@ -274,7 +274,7 @@ groups:
           summary: A process has restarted three times within half an hour.
           cause: Its disk fails or is full, or the host has too little memory.
           effect: Requests wait during each restart.
-          command: journalctl -u 'eggs*@*' -p warning -n 50
+          command: journalctl -u 'eggs*@*' --since today -g 'WARN|ERROR|Failed'
           advice: Type it on the host of the process that the label `node` names.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsprocessrestarts
       - alert: EggsfsClockWrong

@@ -28,8 +28,12 @@ for unit in eggs{shuckle,shard,cdc,blocks,gc}@0; do
     until [ "$(systemctl show --value -p StatusText $unit)" = serving ]; do sleep 1; done
     systemd-analyze security --threshold=30 $unit >/dev/null
 done
+systemctl stop eggsshuckle@0
+systemctl start --all 'eggsshuckle@*' # as the alerts say
+systemctl is-active eggsshuckle@0
+journalctl -u 'eggs*@*' --since today -g 'WARN|ERROR|Failed' | grep WARN
 mkdir /data
-mount -t eggsfs eggsfs /data
+mount -t eggsfs -o encryption=required,retry=30 eggsfs /data
 '''
 SERVERS = "systemctl list-units --plain --no-legend --state=active 'eggs*@*'"
 
