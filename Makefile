@@ -111,8 +111,21 @@ deps-kmod:
 	@scripts/deps.sh build kmod
 
 # The guest of the kernel client needs root.
-test: deps-test check unit sim-bugs raft-crash fuzz kmod-codec process-test
-	$(if $(filter 0,$(shell id -u)),$(MAKE) kmod-test)
+IS_ROOT := $(filter 0,$(shell id -u))
+
+# Tests with clusters mostly wait. Later steps compile meanwhile, with the processor time that is left. They report their errors
+# when their turn comes.
+test: deps-test $(if $(IS_ROOT),deps-kmod) check build unit
+	$(MAKE) -j2 process-test compile-ahead
+	$(MAKE) sim-bugs raft-crash fuzz kmod-codec $(if $(IS_ROOT),kmod-test)
+
+IDLY := MAKEFLAGS= scripts/idly.sh
+.PHONY: compile-ahead
+compile-ahead:
+	-$(IDLY) scripts/fuzz.sh 0
+	-$(if $(IS_ROOT),$(IDLY) kmod/tests/uml.sh $(UML_DEBUG) debug)
+	-$(IDLY) $(CARGO) test --quiet --no-run $(SIM_BUGS)
+	-$(IDLY) $(CARGO) test --quiet --no-run $(RAFT_CRASH)
 
 check: deps-test
 	$(CARGO) fmt --all --check
@@ -131,7 +144,7 @@ unit: deps-test
 
 # Starts real clusters, breaks them and looks at what is left.
 process-test: deps-test build
-	$(CARGO) nextest run --release --locked $(TESTS) -E '$(PROCESS_TESTS)'
+	MAKEFLAGS= $(CARGO) nextest run --release --locked $(TESTS) -E '$(PROCESS_TESTS)'
 
 # Looks for messages that do harm, beginning with the kept corpus; FUZZ_SECONDS for each family of messages.
 FUZZ_SECONDS ?= 12
@@ -150,16 +163,18 @@ sim-repair sim-durability: sim-%:
 	$(BIN)/examples/$*
 
 # Plants deliberate bugs, each of which the simulation must see. A build of its own: no other has them.
+SIM_BUGS := --release --locked --workspace --features eggs-sim/bugs --test bugs
 sim-bugs: deps-test
-	$(CARGO) nextest run --release --locked --workspace --features eggs-sim/bugs --test bugs
+	$(CARGO) nextest run $(SIM_BUGS)
 
 # Replicas of Raft over disks that crash at every boundary; and bugs put in on purpose, each of which must be seen. A build
 # of its own: no server keeps its data in memory. CRASH_SEED=N repeats one run.
 CRASH_SECONDS ?= 40
 # With CRASH_SECONDS=N each run has new seeds, and a line in this file.
 CRASH_NOTES := $(if $(filter command environment,$(firstword $(origin CRASH_SECONDS))),CRASH_NOTES=$(CARGO_TARGET_DIR)/raft-crash.tsv)
+RAFT_CRASH := --release --locked --workspace --features eggs-raft/sim --test crash
 raft-crash: deps-test
-	CRASH_SECONDS=$(CRASH_SECONDS) $(CRASH_NOTES) $(CARGO) nextest run --release --locked --workspace --features eggs-raft/sim --test crash
+	CRASH_SECONDS=$(CRASH_SECONDS) $(CRASH_NOTES) $(CARGO) nextest run $(RAFT_CRASH)
 
 # The kernel client, for the newest kernel whose headers are installed (KERNEL=/its/build for another one).
 KERNEL ?= $(lastword $(sort $(wildcard /lib/modules/*/build)))
@@ -204,7 +219,7 @@ kmod-kernels:
 CHAOS_SECONDS ?= 60
 CHAOS := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,clients,power,replace,members,lost,all
 # Namespaces need root.
-CHAOS_ROOT := $(if $(filter 0,$(shell id -u)),packets)
+CHAOS_ROOT := $(if $(IS_ROOT),packets)
 CHAOS_FILES := none,kill,rot,still,domains,filled
 chaos: tools
 	$(BIN)/eggstests run --workload all --nemesis $(CHAOS) --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
@@ -212,9 +227,11 @@ chaos: tools
 	$(BIN)/eggstests run --workload files --nemesis $(CHAOS_FILES) --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
 	$(BIN)/eggstests run --workload versions --nemesis drain --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
 
-# Replaces the servers of a loaded cluster one by one, and back: by servers that support one feature level more, or with
-# OLD=REVISION between that revision and this one. The programs stay in $(CARGO_TARGET_DIR)/upgrade.
-ROUNDS ?= 20
+# Replaces the servers of a loaded cluster one by one: twenty times from the revision OLD to this one, and back. With an empty OLD,
+# from this revision to one with an artificial feature level. The programs stay in $(CARGO_TARGET_DIR)/upgrade.
+ROUNDS ?= 40
+# The last tag, or else version 0.1.0.
+OLD ?= $(or $(shell git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null),61d5348e)
 .PHONY: upgrade-test
 upgrade-test: build
 	@scripts/upgrade.sh $(ROUNDS) $(OLD)
@@ -290,8 +307,9 @@ FILES ?= 10000000
 bench-meta-large: META = --clients 64 --entries 0 --files $(FILES)
 bench-meta-large: bench-meta
 
-# Content in depth, next to the limits of this machine.
+# Content in depth, next to the limits of this machine. The programs of BASELINE run first, with their own library.
 bench-data: $(MEASURED)
+	$(if $(BASELINE),$(BASELINE)/eggsbench $(ARGS) data $(DATA))
 	$(BENCH) $(ARGS) data $(DATA)
 
 # Small files and directory trees through the mount; with BASELINE two builds take turns.

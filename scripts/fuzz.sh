@@ -13,6 +13,7 @@ trap 'rm -rf "$found"' EXIT
 
 # shellcheck disable=SC2086 # a list of words
 cargo fuzz build $options
+[ "$seconds" != 0 ] || exit 0 # only compiles
 for target in frame shard cdc registry block; do
     mkdir "$found/$target"
     echo "fuzz $target for $seconds s"
