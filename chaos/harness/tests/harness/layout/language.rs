@@ -33,8 +33,6 @@ const VAGUE: [&str; 12] = [
     "anyone",
 ];
 const COMMENT_CHARS_MAX: usize = 100;
-/// Comment lines that are still longer. Lower this number when you shorten some.
-const LONG_LINES_MAX: usize = 40;
 /// Problems that a failure shows.
 const SHOWN_MAX: usize = 20;
 
@@ -166,9 +164,8 @@ fn comment_lines_are_short() -> Result<()> {
             }
         }
     }
-    println!("{} long comment lines", long.len());
     assert!(
-        long.len() <= LONG_LINES_MAX,
+        long.is_empty(),
         "{} comment lines have more than {COMMENT_CHARS_MAX} characters, for example {:#?}",
         long.len(),
         &long[..long.len().min(SHOWN_MAX)]
