@@ -254,6 +254,7 @@ enum {
 	wire_shard_query_is_audit = 16,
 	wire_shard_query_is_tree = 17,
 	wire_shard_query_is_audit_trees = 18,
+	wire_shard_query_is_directory_at_level = 19,
 };
 
 struct wire_shard_query {

@@ -173,6 +173,9 @@ pub struct DataDirectory {
     pub cluster: Option<String>,
 }
 
+/// Held from reading a label to writing it. Different tasks change its identity and its level.
+static CHANGING: parking_lot::Mutex<()> = parking_lot::Mutex::new(());
+
 impl DataDirectory {
     /// Reads the label of the directory, or creates it in an empty one. Fails if the directory
     /// belongs to another process.
@@ -200,6 +203,7 @@ impl DataDirectory {
 
     /// Stores the identity in the label, atomically and durably.
     pub fn keep(&self, identity: &ProcessIdentity) -> Result<(), LabelError> {
+        let _alone = CHANGING.lock();
         let label = DirectoryLabel {
             format: self.level(),
             owner: self.owner(identity.node, &identity.binding),
@@ -220,6 +224,7 @@ impl DataDirectory {
     /// Records that the cluster has reached a level. Programs that do not support it refuse the
     /// directory from now on.
     pub fn note_level(&self, level: FeatureLevel) -> Result<(), LabelError> {
+        let _alone = CHANGING.lock();
         if self.level() >= level {
             return Ok(());
         }

@@ -176,7 +176,9 @@ fn what_cannot_start_says_why_in_a_sentence() -> Result<()> {
 
     let label = format!("{dir}/eggsrun.json");
     let text = fs::read_to_string(&label)?;
-    fs::write(&label, text.replace("\"format\": 1", "\"format\": 99"))?;
+    let mut newer: serde_json::Value = serde_json::from_str(&text)?;
+    newer["format"] = 99.into();
+    fs::write(&label, newer.to_string())?;
     let refused = start(&[])?;
     assert!(
         refused.stderr.contains("another version"),

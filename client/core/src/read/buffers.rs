@@ -118,7 +118,8 @@ impl AsRef<[u8]> for PooledBytes {
 impl Drop for PooledBytes {
     fn drop(&mut self) {
         let mut memory = std::mem::take(&mut self.memory);
-        if self.lease.rest.capacity() > 0 {
+        // Only a full buffer ends where the rest begins.
+        if self.lease.rest.capacity() > 0 && memory.len() == memory.capacity() {
             memory.unsplit(std::mem::take(&mut self.lease.rest));
         }
         let fits = (POOLED_MIN..POOLED_MAX + PAGE_BYTES).contains(&memory.capacity());

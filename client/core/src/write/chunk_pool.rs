@@ -183,7 +183,7 @@ mod tests {
                 .kept
                 .lock()
                 .iter()
-                .all(|kept| kept.len() == CHUNK_BYTES)
+                .all(|kept| kept.len() == ALLOCATED_BYTES)
         );
     }
 }

@@ -114,6 +114,7 @@ fn a_lost_file_is_reported_once_in_its_directory() {
         fs::create_dir(m.path(dir)).unwrap();
     }
     let lose = |name: &str| {
+        m.settle(); // earlier files must not meet the fault
         m.fake.set_fault(full());
         assert_eq!(write(&m, name), 0);
         m.settle();

@@ -239,6 +239,9 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
         Confirmation::Unknown
     );
     let address = "127.0.0.1:9".to_owned();
+    let _refused_or_not = client
+        .report_program(shard, eggs_cluster::program_version(), CALL)
+        .await;
     let registered = client.register(shard, address.clone(), vec![], vec![], CALL);
     assert!(registered.await.is_err(), "it is on the map");
     // Unless the operator declares that the new registry replaces the first.
@@ -250,6 +253,10 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
         client.confirm(shard, 7, PATIENCE).await.unwrap(),
         Confirmation::Acts
     );
+    client
+        .report_program(shard, eggs_cluster::program_version(), CALL)
+        .await
+        .unwrap();
     let registered = client.register(shard, address, vec![], vec![], CALL);
     registered.await.unwrap();
     replicas.stop().await;

@@ -148,10 +148,10 @@ fn a_directory_belongs_to_one_process() {
 
     let label = dir.path().join("data/LABEL");
     let text = std::fs::read_to_string(&label).unwrap();
-    std::fs::write(&label, text.replace("\"format\": 1", "\"format\": 2")).unwrap();
+    std::fs::write(&label, text.replace("\"format\": 1", "\"format\": 99")).unwrap();
     let line = first.complaint(dir.path());
     assert!(
-        line.contains("belongs to a cluster with feature level 2, and this program"),
+        line.contains("belongs to a cluster with feature level 99, and this program"),
         "{line}"
     );
     std::fs::write(&label, "?").unwrap();

@@ -40,6 +40,10 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     assert_eq!(unknown, (Refusal::NotFound), "register first");
     let services = member.services.clone();
     client
+        .report_program(member.node, eggs_cluster::program_version(), CALL)
+        .await
+        .unwrap();
+    client
         .register(member.node, member.address.clone(), vec![], services, CALL)
         .await
         .unwrap();
@@ -91,6 +95,10 @@ async fn clients_see_the_map_and_never_a_key() {
         refusal(client.registry::<()>(&register, CALL).await),
         Refusal::Forbidden
     );
+    server
+        .report_program(member.node, eggs_cluster::program_version(), CALL)
+        .await
+        .unwrap();
     server.registry::<()>(&register, CALL).await.unwrap();
     server.registry::<()>(&register, CALL).await.unwrap();
     let beat = client.heartbeat(member.node, vec![], condition.services, CALL);
@@ -126,6 +134,10 @@ async fn the_registry_registers_itself_and_remembers() {
         .await;
     let client = replicas.client();
     let (member, _) = blocks(1);
+    client
+        .report_program(member.node, eggs_cluster::program_version(), CALL)
+        .await
+        .unwrap();
     client
         .register(member.node, member.address, vec![], member.services, CALL)
         .await
