@@ -42,7 +42,7 @@ fn one_cluster_from_start_to_second_start() -> Result<()> {
         "the tree is another one after a restart"
     );
     if rustix::process::getuid().is_root() {
-        assert_eq!(file_handle(&cluster, &handle)?, "some text");
+        assert_eq!(file_handle(&cluster, &handle)?, "blah\n");
     }
     Ok(())
 }
@@ -56,7 +56,7 @@ if sys.argv[1:]:
     file = libc.open_by_handle_at(os.open('.', 0), bytes.fromhex(sys.argv[1]), 0)
     print(os.read(file, 99).decode(), end='')
 else:
-    assert libc.name_to_handle_at(os.open('.', 0), b'cli/small', handle, c.byref(c.c_int()), 0) == 0
+    assert libc.name_to_handle_at(os.open('.', 0), b'sh/bash-0', handle, c.byref(c.c_int()), 0) == 0
     print(handle.raw.hex())";
     cluster
         .shell("bash", &format!("python3 -c \"{script}\" {handle}"))?

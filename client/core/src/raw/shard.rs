@@ -7,7 +7,7 @@ use eggs_proto::shard::{
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 
 use super::subject::subject;
-use super::{CHANGE_ATTEMPT, QUERY_ATTEMPT};
+use super::{AUDIT_ATTEMPT, CHANGE_ATTEMPT, QUERY_ATTEMPT};
 use crate::ReadFrom;
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
@@ -60,6 +60,15 @@ impl Inner {
             places.learn(&query, &reply);
             return Ok(reply);
         }
+        let is_audit = matches!(
+            query,
+            ShardQuery::Audit { .. } | ShardQuery::AuditTrees { .. }
+        );
+        let attempt = if is_audit {
+            AUDIT_ATTEMPT
+        } else {
+            QUERY_ATTEMPT
+        };
         let (replica, request) = match self.config.read_from {
             ReadFrom::Leader => (ReplicaChoice::Leader, ShardRequest::Query(query)),
             ReadFrom::Any => {
@@ -70,7 +79,7 @@ impl Inner {
         };
         let call = GroupCall {
             replica,
-            ..GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT)
+            ..GroupCall::to_shard(&ShardCall { shard, request }, attempt)
         };
         self.call_unlocked(&call, deadline).await
     }
