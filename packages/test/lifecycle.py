@@ -31,7 +31,7 @@ done
 systemctl stop eggsshuckle@0
 systemctl start --all 'eggsshuckle@*' # as the alerts say
 systemctl is-active eggsshuckle@0
-journalctl -u 'eggs*@*' --since today -g 'WARN|ERROR|Failed' | grep WARN
+journalctl -u 'eggs*@*' --since today -g 'WARN|ERROR|Failed' | grep eggsgc # its start with the mistake
 mkdir /data
 mount -t eggsfs -o encryption=required,retry=30 eggsfs /data
 '''

@@ -9,8 +9,8 @@ use std::time::SystemTime;
 use eggs_machine::bugs::{Bug, plant, set_impurity};
 use eggs_sim::{Config, determinism, record, run, shrink};
 
-/// Seeds tried for each bug.
-const SEEDS: u64 = 12;
+/// Most seeds tried for each bug. Any change of requests changes which seed meets a rare one.
+const SEEDS: u64 = 40;
 
 fn hidden_counter() -> u64 {
     static COUNTER: AtomicU64 = AtomicU64::new(0);
