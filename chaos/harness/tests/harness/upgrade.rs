@@ -200,13 +200,13 @@ impl UpgradedCluster {
         std::thread::sleep(Duration::from_secs(3));
         set_policy()?;
         // Clients may stay old.
-        let old_client = older.join("eggscli").to_string_lossy().into_owned();
-        self.cluster
-            .shell(
-                "bash",
-                &format!("seq 9999 | {old_client} put - /by-old-client"),
-            )?
-            .ok()?;
+        let mut old_client = self
+            .cluster
+            .program(&older.join("eggscli").to_string_lossy());
+        let said = old_client
+            .args(["write", "/by-old-client", "text"])
+            .output()?;
+        ensure!(said.status.success(), "{said:?}");
         for (name, program) in [
             ("shard0", "eggsshard"),
             ("blocks0", "eggsblocks"),
