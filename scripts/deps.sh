@@ -133,8 +133,7 @@ for part in "$@"; do
     for tool in cargo-nextest cargo-fuzz pjdfstest; do
         if ! command -v "$tool" >/dev/null 2>&1; then
             echo "installing $tool"
-            # They spend no time in their own code.
-            CARGO_PROFILE_RELEASE_OPT_LEVEL=0 cargo install --locked "$tool"
+            cargo install --locked "$tool"
         fi
     done
 done
