@@ -13,7 +13,7 @@ kill_blocks() {
 damage_blocks() {
 	local i
 	for i in "$@"; do
-		find "$WORK/cluster/data/blocks$i" -type f -size +40k | while read -r block; do
+		find "$WORK/cluster/data/blocks$i" -name packs -prune -o -type f -size +40k -print | while read -r block; do
 			printf 'damaged' | dd of="$block" bs=1 seek=10000 conv=notrunc status=none
 		done
 	done

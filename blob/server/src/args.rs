@@ -49,6 +49,9 @@ pub struct Args {
     /// Blocks of at least so many bytes are written past the page cache
     #[arg(long, default_value_t = eggs_block_store::DiskOptions::DIRECT_BYTES_MIN)]
     pub direct_bytes_min: u64,
+    /// Most small blocks of each disk that share files; each takes 30 bytes of memory
+    #[arg(long, default_value_t = eggs_block_store::DiskOptions::PACKED_BLOCKS_MAX)]
+    pub packed_blocks_max: usize,
     /// Address for metrics and health over HTTP
     #[arg(long)]
     pub http: Option<SocketAddr>,

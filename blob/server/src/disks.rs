@@ -61,6 +61,7 @@ impl ServedDisks {
                 reserve_bytes: args.disk_reserve,
                 capacity_bytes_max: args.disk_capacity,
                 direct_bytes_min: args.direct_bytes_min,
+                packed_blocks_max: args.packed_blocks_max,
             };
             let path = args.dir.join(&arg.path);
             let opened = match known.note_of(&path) {

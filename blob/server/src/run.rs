@@ -73,6 +73,8 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let registry = ClusterClient::new(rpc, args.registry);
     let cluster = registry.clone();
     service.admit_restricted(move |identity| (cluster.admit(identity), cluster.limits(identity)));
+    let cluster = registry.clone();
+    service.follow_level(move || cluster.map().level);
     let (cluster, stopped) = (registry.clone(), stop.clone());
     tokio::spawn(async move { cluster.keep_fresh(stopped).await });
     let reported = disks.clone();

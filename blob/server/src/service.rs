@@ -12,7 +12,8 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
     AdmissionVerdict, BlockId, BlockServiceId, CallError, CallResult, Checksum, ClientIdentity,
-    LOCATE_BLOCKS_MAX, MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
+    Feature, FeatureLevel, LOCATE_BLOCKS_MAX, MessageKind, PAYLOAD_BYTES_MAX, Refusal,
+    decode_request, encode,
 };
 use eggs_rpc::{Answer, Bulk, Handler, Peer, Request};
 use eggs_trace::{OpenStep, TraceContext, name_request};
@@ -26,6 +27,10 @@ use crate::metrics::reason;
 use crate::queued_request::QueuedRequest;
 use crate::read::PageRequest;
 use crate::{BlockMetrics, ServedDisks, reports};
+
+/// Most bytes of repair that wait for a disk, or else one larger block. The rest of the memory for
+/// writes stays with clients.
+const REPAIR_WRITING_BYTES_MAX: u64 = 32 << 20;
 
 /// Memory limits of the service. One block of the largest size always fits, even with lower limits.
 #[derive(Clone, Copy, Debug)]
@@ -56,11 +61,15 @@ pub struct BlockService {
     pub(crate) repairing: MemoryBudget,
     pub(crate) pipes: PipePool,
     writing: MemoryBudget,
+    /// The part of `writing` that repair may hold.
+    repair_writing: MemoryBudget,
     pub(crate) metrics: BlockMetrics,
     /// The disk with which the next list of damage starts.
     turn: AtomicUsize,
     /// Decides which restricted clients may connect.
     admission: OnceLock<AdmissionRule>,
+    /// Tells the feature level of the cluster.
+    level: OnceLock<Box<dyn Fn() -> FeatureLevel + Send + Sync>>,
     /// Checksums of blocks that restricted clients read.
     pub(crate) checksums: ExpiringMap<(BlockServiceId, BlockId), Checksum>,
     pub(crate) audit: AuditLog,
@@ -93,9 +102,11 @@ impl BlockService {
             writing: MemoryBudget::new(
                 limits.writing_bytes_max.max(PAYLOAD_BYTES_MAX as usize) as u64
             ),
+            repair_writing: MemoryBudget::new(REPAIR_WRITING_BYTES_MAX),
             metrics,
             turn: AtomicUsize::default(),
             admission: OnceLock::new(),
+            level: OnceLock::new(),
             checksums: ExpiringMap::default(),
             audit: AuditLog::default(),
         }
@@ -108,6 +119,11 @@ impl BlockService {
         rule: impl Fn(&ClientIdentity) -> (AdmissionVerdict, RateLimits) + Send + Sync + 'static,
     ) {
         let _ = self.admission.set(Box::new(rule)); // the first one stays
+    }
+
+    /// Uses the formats that the cluster's feature level permits, instead of the first ones.
+    pub fn follow_level(&self, level: impl Fn() -> FeatureLevel + Send + Sync + 'static) {
+        let _ = self.level.set(Box::new(level)); // the first one stays
     }
 
     async fn answer(
@@ -312,16 +328,24 @@ impl BlockService {
         let bytes = payload.len() as u64;
         // The payload is in memory already. Without this limit, a slow disk would take the memory
         // of the others.
+        let work = WorkKind::Write.asked_by(peer.role);
         let share = self.writing.try_take(service, bytes)?;
+        let of_repair = (work == WorkKind::Repair)
+            .then(|| (self.repair_writing).try_take(service, bytes.min(REPAIR_WRITING_BYTES_MAX)))
+            .transpose()?;
+        let level = self.level.get().map(|level| level()).unwrap_or_default();
         let run = move |disk: &Disk| {
-            let _held_until_written = share;
+            let _held_until_written = (share, of_repair);
+            if level.permits(&Feature::PACKS) {
+                disk.allow_packs();
+            }
             let proof = disk.write(&order, &payload, now())?;
             Ok((BlockReply::Written { proof }, Bulk::default()))
         };
         let answer = self
             .run(DiskTask {
                 service,
-                work: WorkKind::Write.asked_by(peer.role),
+                work,
                 deadline,
                 run,
             })

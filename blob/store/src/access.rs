@@ -3,6 +3,7 @@
 use std::fs::{File, Metadata};
 use std::io::{self, IoSliceMut};
 use std::os::unix::fs::{FileExt, MetadataExt as _};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use eggs_proto::BlockId;
@@ -11,14 +12,17 @@ use rustix::fs::{CWD, Mode, OFlags, ResolveFlags, openat2};
 use rustix::io::ReadWriteFlags;
 
 use crate::format::data_bytes;
+use crate::packs::PackPlace;
 use crate::{Disk, StoreError};
 
-/// An open block file with a valid length.
+/// An open block file with a valid length, or the pack of a block.
 #[derive(Debug)]
 pub(crate) struct BlockFile {
     pub file: File,
-    /// Bytes of data, derived from the file's length.
+    /// Bytes of data.
     pub size: u64,
+    /// Where the block is in the file, if that is a pack.
+    pub packed: Option<PackPlace>,
 }
 
 impl Disk {
@@ -38,14 +42,27 @@ impl Disk {
         self.open.keep(block, file.clone());
         // `erase` first removes the name, and then the file from the open ones. So one of both
         // sides notices.
-        if file.file.metadata().is_ok_and(|found| found.nlink() == 0) {
+        let is_gone = match file.packed {
+            Some(place) => self.packs.find(block) != Some(place),
+            None => file.file.metadata().is_ok_and(|found| found.nlink() == 0),
+        };
+        if is_gone {
             self.open.forget(block);
+        }
+    }
+
+    /// The file that has a block, and its place if that file is a pack.
+    fn locate(&self, block: BlockId) -> (PathBuf, Option<PackPlace>) {
+        match self.packs.find(block) {
+            Some(place) => (self.paths.pack(place.pack), Some(place)),
+            None => (self.paths.block(block), None),
         }
     }
 
     /// Opens a block's file by its name, to see the state on the disk.
     pub(crate) fn open_block_by_name(&self, block: BlockId) -> Result<BlockFile, StoreError> {
-        let file = match File::open(self.paths.block(block)) {
+        let (path, packed) = self.locate(block);
+        let file = match File::open(path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 return Err(BlockRefusal::NotFound.into());
@@ -55,7 +72,7 @@ impl Disk {
         let found = file
             .metadata()
             .map_err(|error| self.failed("stat a block file", error))?;
-        BlockFile::new(file, &found).ok_or(BlockRefusal::Damaged.into())
+        BlockFile::new(file, &found, packed).ok_or(BlockRefusal::Damaged.into())
     }
 
     /// Opens a block's file only if its name is cached, so the call never waits for the disk.
@@ -63,10 +80,10 @@ impl Disk {
         // Opening a FIFO or a device would also wait.
         let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK;
         let resolve = ResolveFlags::CACHED;
-        let path = self.paths.block(block);
+        let (path, packed) = self.locate(block);
         let file = File::from(openat2(CWD, &path, flags, Mode::empty(), resolve).ok()?);
         let found = file.metadata().ok().filter(Metadata::is_file)?;
-        BlockFile::new(file, &found)
+        BlockFile::new(file, &found, packed)
     }
 
     /// Fills `buffer` from the file. A file that is too short is damaged.
@@ -88,9 +105,22 @@ impl Disk {
 
 impl BlockFile {
     /// Returns `None` if no block file can have this length.
-    fn new(file: File, found: &Metadata) -> Option<Self> {
-        let size = data_bytes(found.len())?;
-        Some(Self { file, size })
+    fn new(file: File, found: &Metadata, packed: Option<PackPlace>) -> Option<Self> {
+        let size = match packed {
+            Some(place) => place.size(),
+            None => data_bytes(found.len())?,
+        };
+        Some(Self { file, size, packed })
+    }
+
+    /// Offset of the data in the file.
+    pub(crate) fn data_offset(&self) -> u64 {
+        self.packed.map_or(0, PackPlace::data_offset)
+    }
+
+    /// Offset of the page checksums in the file. The footer follows them.
+    pub(crate) fn trailer_offset(&self) -> u64 {
+        self.packed.map_or(self.size, PackPlace::trailer_offset)
     }
 
     /// Fills `buffer` from the page cache. Returns `false` if some of it is not cached, or after

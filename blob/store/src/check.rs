@@ -42,10 +42,12 @@ impl Disk {
     ///
     /// [FIEMAP]: https://docs.kernel.org/filesystems/fiemap.html
     pub fn position(&self, block: BlockId) -> Option<u64> {
-        let file = self.open_block_by_name(block).ok()?.file;
-        match Fiemap::new(&file).next() {
-            Some(Ok(first)) => Some(first.fe_physical),
-            Some(Err(_)) | None => Some(file.metadata().ok()?.ino()),
+        let opened = self.open_block_by_name(block).ok()?;
+        let offset = opened.data_offset();
+        let mut extents = Fiemap::new(&opened.file).map_while(Result::ok);
+        match extents.find(|extent| extent.fe_logical + extent.fe_length > offset) {
+            Some(extent) => Some(extent.fe_physical + offset.saturating_sub(extent.fe_logical)),
+            None => Some(opened.file.metadata().ok()?.ino()),
         }
     }
 
@@ -53,7 +55,7 @@ impl Disk {
         let opened = self.open_block_by_name(block)?;
         let pages = opened.size as usize / PAGE_BYTES;
         let mut trailer = vec![0; pages * SUM_BYTES + FOOTER_BYTES];
-        self.read_exactly(&opened.file, &mut trailer, opened.size)?;
+        self.read_exactly(&opened.file, &mut trailer, opened.trailer_offset())?;
         let (sums, footer) = trailer.split_at(pages * SUM_BYTES);
         let footer = footer
             .try_into()
@@ -85,7 +87,7 @@ impl Disk {
         while offset < opened.size {
             let length = (opened.size - offset).min(buffer.len() as u64) as usize;
             let bytes = &mut buffer[..length];
-            self.read_exactly(&opened.file, bytes, offset)?;
+            self.read_exactly(&opened.file, bytes, opened.data_offset() + offset)?;
             whole.update(bytes);
             for sum in Checksum::of_pages(block, page, bytes) {
                 if sum != Checksum(le_u64(sums, page as usize * SUM_BYTES)) {

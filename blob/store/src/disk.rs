@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use eggs_durable::{make_directory, sync_directory};
@@ -13,6 +14,7 @@ use rustix::fs::{FlockOperation, flock};
 use crate::disk_errors::prevents_changes;
 use crate::label::DiskLabel;
 use crate::open_blocks::OpenBlocks;
+use crate::packs::PackIndex;
 use crate::paths::{DiskPaths, SLOTS, slot_of};
 use crate::shared_sync::SharedSync;
 use crate::tombstones::TombstoneSet;
@@ -29,6 +31,9 @@ pub struct Disk {
     pub(crate) tombstones: TombstoneSet,
     pub(crate) tombstone_sync: SharedSync,
     pub(crate) open: OpenBlocks,
+    pub(crate) packs: PackIndex,
+    /// Whether new blocks go into packs, once that is allowed.
+    pub(crate) packing: OnceLock<bool>,
     slots: Vec<BlockDirectory>,
     /// Number of the next temporary file.
     pub(crate) temporary: AtomicU64,
@@ -38,7 +43,7 @@ pub struct Disk {
 }
 
 /// One of the directories of block files.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct BlockDirectory {
     /// Held while a name appears or disappears, so that writes, erasures and counters agree.
     pub names: Mutex<()>,
@@ -121,14 +126,13 @@ impl Disk {
         lock: File,
     ) -> Result<Self, OpenError> {
         remove_leftovers(&paths)?;
-        let slots = (0..SLOTS).map(|slot| BlockDirectory {
-            names: Mutex::new(()),
-            sync: SharedSync::new(paths.slot(slot)),
-        });
-        Ok(Self {
+        let slots = (0..SLOTS).map(|_| BlockDirectory::default());
+        let mut disk = Self {
+            packs: PackIndex::default(),
+            packing: OnceLock::new(),
             counters: DiskCounters::scan(&paths)?,
             tombstones: TombstoneSet::load(&paths)?,
-            tombstone_sync: SharedSync::new(paths.gone.clone()),
+            tombstone_sync: SharedSync::default(),
             open: OpenBlocks::default(),
             slots: slots.collect(),
             temporary: AtomicU64::new(0),
@@ -137,7 +141,9 @@ impl Disk {
             label,
             paths,
             _lock: lock,
-        })
+        };
+        disk.load_packs()?;
+        Ok(disk)
     }
 
     /// The disk's label.

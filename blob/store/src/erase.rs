@@ -3,10 +3,12 @@
 use std::fs;
 use std::io;
 
+use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time};
 
 use crate::tombstones::TombstoneStorage;
+use crate::usage::counted_bytes;
 use crate::{Disk, StoreError};
 
 /// A certified order to erase a block.
@@ -41,29 +43,34 @@ impl Disk {
         match buried {
             TombstoneStorage::OnDisk => self
                 .tombstone_sync
-                .sync()
+                .sync(|| sync_directory(&self.paths.gone))
                 .map_err(|error| self.fence("sync the directory of tombstones", error))?,
             TombstoneStorage::InMemory => {}
         }
-        self.remove(facts.block)?;
-        // Sync even without a removal: an earlier removal may not be durable yet.
-        self.sync_slot(facts.block)?;
+        let names = self.slot(facts.block).names.lock();
+        // Two writes can store both kinds, just when packs are allowed or full.
+        let was_packed = self.erase_packed(facts.block)?;
+        let was_file = self.remove_file(facts.block)?;
+        drop(names);
+        // Sync even if the block is missing: an earlier removal may not be durable yet.
+        if was_file || !was_packed {
+            self.sync_slot(facts.block)?;
+        }
         self.refuse_if_fenced()?;
         Ok(self.label.key.sign(Statement::Erased, facts))
     }
 
-    fn remove(&self, block: BlockId) -> Result<(), StoreError> {
+    /// Returns false if the block has no file.
+    fn remove_file(&self, block: BlockId) -> Result<bool, StoreError> {
         let path = self.paths.block(block);
-        let slot = self.slot(block);
-        let _names = slot.names.lock();
         let length = fs::metadata(&path).map(|found| found.len());
         match length.and_then(|length| fs::remove_file(&path).map(|()| length)) {
             Ok(length) => {
                 self.open.forget(block);
-                self.counters.removed(length);
-                Ok(())
+                self.counters.removed(counted_bytes(length));
+                Ok(true)
             }
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(self.failed_change("remove a block file", error)),
         }
     }

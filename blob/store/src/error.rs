@@ -47,14 +47,16 @@ pub enum OpenError {
         reason: String,
     },
     /// The disk has another format version.
-    #[error("disk {path} has format version {found}, this build understands only {expected}")]
+    #[error(
+        "disk {path} has format version {found}, but this program knows only those up to {newest}: install a newer eggsblocks"
+    )]
     Version {
         /// The disk.
         path: PathBuf,
         /// Its format version.
         found: u32,
-        /// The supported version.
-        expected: u32,
+        /// The newest supported version.
+        newest: u32,
     },
     /// The label has another storage class.
     #[error("disk {path} is labelled {labelled} but was given as {given}")]

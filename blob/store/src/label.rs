@@ -13,10 +13,27 @@ use serde::{Deserialize, Serialize};
 use crate::OpenError;
 use crate::paths::DiskPaths;
 
-/// Version of the directory layout and of the block files.
-pub const LABEL_VERSION: u32 = 1;
 /// A label is a few hundred bytes.
 const LABEL_BYTES_MAX: u64 = 64 << 10;
+
+/// How a disk stores blocks. The number is the format version in the label.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskLayout {
+    /// Each block is a file.
+    Files = 1,
+    /// Small blocks may be in packs.
+    FilesAndPacks = 2,
+}
+
+impl DiskLayout {
+    const fn of_version(version: u32) -> Option<Self> {
+        match version {
+            1 => Some(Self::Files),
+            2 => Some(Self::FilesAndPacks),
+            _ => None,
+        }
+    }
+}
 
 /// The identity of a disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +46,8 @@ pub struct DiskLabel {
     pub class: StorageClass,
     /// The disk's failure domain.
     pub domain: FailureDomainId,
+    /// The format of the disk when it was opened.
+    pub layout: DiskLayout,
 }
 
 /// The version field, which labels of all versions have.
@@ -62,6 +81,7 @@ impl DiskLabel {
             key: ServiceKey::new(key),
             class,
             domain,
+            layout: DiskLayout::Files,
         })
     }
 
@@ -81,11 +101,11 @@ impl DiskLabel {
         };
         let version: VersionOnly =
             serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?;
-        if version.format_version != LABEL_VERSION {
+        if DiskLayout::of_version(version.format_version).is_none() {
             return Err(OpenError::Version {
                 path: path(),
                 found: version.format_version,
-                expected: LABEL_VERSION,
+                newest: DiskLayout::FilesAndPacks as u32,
             });
         }
         let text: LabelText = serde_json::from_slice(&bytes).map_err(|e| damaged(e.to_string()))?;
@@ -109,7 +129,7 @@ impl DiskLabel {
     fn to_text(&self) -> LabelText {
         let key = self.key.as_bytes().iter();
         LabelText {
-            format_version: LABEL_VERSION,
+            format_version: self.layout as u32,
             service: self.service.to_string(),
             key: key.map(|byte| format!("{byte:02x}")).collect(),
             class: self.class,
@@ -132,6 +152,7 @@ impl DiskLabel {
             key: ServiceKey::new(key),
             class: text.class,
             domain: FailureDomainId(text.failure_domain),
+            layout: DiskLayout::of_version(text.format_version)?,
         })
     }
 }

@@ -1,4 +1,5 @@
-//! The on-disk format of a block service: one directory, one [`Disk`], one file per block.
+//! The on-disk format of a block service: one directory, one [`Disk`]. A large block is a
+//! file. Small blocks share files, which are called packs.
 //!
 //! A block file starts with the data, so that the kernel can send it straight from the file. A
 //! checksum per page and a footer follow. `docs/design/formats.md` describes the bytes, and
@@ -27,6 +28,7 @@ mod label;
 mod list;
 mod open_blocks;
 mod options;
+mod packs;
 mod paths;
 mod pinned;
 mod pipes;
@@ -42,7 +44,7 @@ pub use disk::Disk;
 pub use erase::EraseOrder;
 pub use error::{OpenError, StoreError};
 pub use format::{BadFooter, FOOTER_BYTES, Footer, data_bytes, trailer};
-pub use label::{DiskLabel, LABEL_VERSION};
+pub use label::{DiskLabel, DiskLayout};
 pub use list::BlockList;
 pub use options::DiskOptions;
 pub use pinned::PinnedPages;

@@ -3,7 +3,7 @@
 //! Names are spread over many directories, so each page of the list reads all names. The list needs
 //! no memory between pages.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::fs;
 
 use eggs_proto::{BlockId, LIST_ENTRIES_MAX};
@@ -25,8 +25,9 @@ impl Disk {
     /// Lists blocks after `after` in order of their ids, at most `limit` and [`LIST_ENTRIES_MAX`].
     pub fn list(&self, after: Option<BlockId>, limit: u32) -> Result<BlockList, StoreError> {
         let limit = limit.clamp(1, LIST_ENTRIES_MAX) as usize;
-        let mut first = BTreeSet::new();
-        let mut more = false;
+        // The sizes of files are looked up at the end.
+        let packed = self.packs.list(after, limit + 1).into_iter();
+        let mut first: BTreeMap<_, _> = packed.map(|(block, size)| (block, Some(size))).collect();
         for slot in 0..SLOTS {
             let failed = |error| self.failed("list a directory of blocks", error);
             for entry in fs::read_dir(self.paths.slot(slot)).map_err(failed)? {
@@ -35,16 +36,19 @@ impl Disk {
                     continue;
                 };
                 if after.is_none_or(|after| block > after) {
-                    first.insert(block);
+                    first.entry(block).or_insert(None);
                 }
-                if first.len() > limit {
+                if first.len() > limit + 1 {
                     first.pop_last();
-                    more = true;
                 }
             }
         }
+        let more = first.len() > limit;
         // Skips blocks that were erased after their name was read.
-        let sizes = first.into_iter().filter_map(|block| {
+        let sizes = first.into_iter().take(limit).filter_map(|(block, packed)| {
+            if let Some(size) = packed {
+                return Some((block, size));
+            }
             let found = fs::metadata(self.paths.block(block)).ok()?;
             Some((block, data_bytes(found.len()).unwrap_or(0)))
         });

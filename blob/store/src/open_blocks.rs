@@ -93,6 +93,7 @@ mod tests {
         Arc::new(BlockFile {
             file: tempfile::tempfile().unwrap(),
             size: 4096,
+            packed: None,
         })
     }
 

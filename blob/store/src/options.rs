@@ -17,6 +17,8 @@ pub struct DiskOptions {
     /// Size from which blocks bypass the page cache, in bytes, where the file system supports it.
     /// The first read of such a block comes from the disk.
     pub direct_bytes_min: u64,
+    /// Most blocks in packs, which limits the memory of their index. Further blocks get files.
+    pub packed_blocks_max: usize,
 }
 
 impl DiskOptions {
@@ -27,6 +29,9 @@ impl DiskOptions {
     /// copy into fresh memory.
     pub const DIRECT_BYTES_MIN: u64 = 256 << 10;
 
+    /// Default of [`DiskOptions::packed_blocks_max`], for about 120 MB of memory.
+    pub const PACKED_BLOCKS_MAX: usize = 4_000_000;
+
     /// The whole file system with the default reserve.
     pub const fn new(class: StorageClass, domain: FailureDomainId) -> Self {
         Self {
@@ -35,6 +40,7 @@ impl DiskOptions {
             reserve_bytes: None,
             capacity_bytes_max: None,
             direct_bytes_min: Self::DIRECT_BYTES_MIN,
+            packed_blocks_max: Self::PACKED_BLOCKS_MAX,
         }
     }
 

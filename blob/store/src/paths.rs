@@ -3,11 +3,12 @@
 //! ```text
 //! label                 the identity of the disk
 //! blocks/HH/BLOCK       block files, spread by a hash
+//! packs/NUMBER          packs of small blocks
 //! tmp/                  files being written; emptied at open
 //! gone/BLOCK-TIME       tombstones: the block may not be written again until the time
 //! ```
 //!
-//! `HH`, `BLOCK` and `TIME` are hexadecimal with leading zeros.
+//! `HH`, `BLOCK`, `NUMBER` and `TIME` are hexadecimal with leading zeros.
 
 use std::path::{Path, PathBuf};
 
@@ -22,6 +23,7 @@ pub(crate) struct DiskPaths {
     pub root: PathBuf,
     pub label: PathBuf,
     pub blocks: PathBuf,
+    pub packs: PathBuf,
     pub tmp: PathBuf,
     pub gone: PathBuf,
 }
@@ -32,6 +34,7 @@ impl DiskPaths {
             root: root.to_owned(),
             label: root.join("label"),
             blocks: root.join("blocks"),
+            packs: root.join("packs"),
             tmp: root.join("tmp"),
             gone: root.join("gone"),
         }
@@ -43,6 +46,10 @@ impl DiskPaths {
 
     pub fn block(&self, block: BlockId) -> PathBuf {
         self.slot(slot_of(block)).join(block.to_string())
+    }
+
+    pub fn pack(&self, number: u32) -> PathBuf {
+        self.packs.join(format!("{number:016x}"))
     }
 
     pub fn tombstone(&self, block: BlockId, until: Time) -> PathBuf {
@@ -60,6 +67,11 @@ pub(crate) const fn slot_of(block: BlockId) -> usize {
 /// Parses the name of a block file.
 pub(crate) fn parse_block(name: &str) -> Option<BlockId> {
     parse_hex(name).map(BlockId)
+}
+
+/// Parses the name of a pack.
+pub(crate) fn parse_pack(name: &str) -> Option<u32> {
+    parse_hex(name)?.try_into().ok()
 }
 
 /// Parses the name of a tombstone.

@@ -69,7 +69,7 @@ impl Disk {
         let opened = self.open_block(block)?;
         let sums = opened.size / PAGE_BYTES as u64 * SUM_BYTES as u64;
         let mut footer = [0; FOOTER_BYTES];
-        self.read_exactly(&opened.file, &mut footer, opened.size + sums)?;
+        self.read_exactly(&opened.file, &mut footer, opened.trailer_offset() + sums)?;
         let footer = Footer::decode(&footer).ok();
         let footer = footer.filter(|footer| footer.block == block);
         Ok(footer.ok_or(BlockRefusal::Damaged)?.checksum)
@@ -109,9 +109,9 @@ impl BlockFile {
             return Err(BlockRefusal::BadRange.into());
         }
         Ok(PageRange {
-            offset,
+            offset: self.data_offset() + offset,
             bytes: bytes as usize,
-            sums_offset: self.size + page * SUM_BYTES as u64,
+            sums_offset: self.trailer_offset() + page * SUM_BYTES as u64,
             sums_bytes: pages as usize * SUM_BYTES,
         })
     }

@@ -1,4 +1,4 @@
-//! Group commit for a directory: one fsync serves all threads that wait for it.
+//! Group commit for a file or directory: one fsync serves all threads that wait for it.
 //!
 //! **Invariant:** a call succeeds only after an fsync that began after the call.
 //!
@@ -6,15 +6,12 @@
 //! later success proves nothing ([fsync errors](https://wiki.postgresql.org/wiki/Fsync_Errors)).
 
 use std::io;
-use std::path::{Path, PathBuf};
 
-use eggs_durable::sync_directory;
 use parking_lot::{Condvar, Mutex};
 
-/// Syncs one directory for many threads.
-#[derive(Debug)]
+/// Syncs one file or directory for many threads.
+#[derive(Debug, Default)]
 pub(crate) struct SharedSync {
-    dir: PathBuf,
     state: Mutex<SyncState>,
     finished: Condvar,
 }
@@ -23,33 +20,21 @@ pub(crate) struct SharedSync {
 struct SyncState {
     /// Calls so far.
     asked: u64,
-    /// Calls whose names are durable.
+    /// Calls whose changes are durable.
     synced: u64,
     running: bool,
     failed: bool,
 }
 
 impl SharedSync {
-    pub fn new(dir: PathBuf) -> Self {
-        Self {
-            dir,
-            state: Mutex::default(),
-            finished: Condvar::new(),
-        }
-    }
-
-    /// Returns when all earlier changes of the directory are durable.
-    pub fn sync(&self) -> io::Result<()> {
-        self.sync_by(sync_directory)
-    }
-
-    fn sync_by(&self, sync: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+    /// Returns when all earlier changes are durable. All callers pass the same `sync`.
+    pub fn sync(&self, sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         let mut state = self.state.lock();
         state.asked += 1;
         let mine = state.asked;
         loop {
             if state.failed {
-                return Err(io::Error::other("an earlier fsync of the directory failed"));
+                return Err(io::Error::other("an earlier fsync failed"));
             }
             if state.synced >= mine {
                 return Ok(());
@@ -62,7 +47,7 @@ impl SharedSync {
         state.running = true;
         let covered = state.asked;
         drop(state);
-        let result = sync(&self.dir);
+        let result = sync();
         let mut state = self.state.lock();
         state.running = false;
         match result {
@@ -90,19 +75,17 @@ mod tests {
 
     #[test]
     fn who_comes_while_it_runs_waits_for_the_next_one_and_that_serves_all_of_them() {
-        let shared = SharedSync::new(PathBuf::new());
+        let shared = SharedSync::default();
         let (go_on, paused) = mpsc::channel::<()>();
         let syncs = AtomicU32::new(0);
-        let count = |_: &Path| {
+        let count = || {
             syncs.fetch_add(1, Ordering::SeqCst);
             Ok(())
         };
         std::thread::scope(|scope| {
-            scope.spawn(|| shared.sync_by(move |_| paused.recv().map_err(io::Error::other)));
+            scope.spawn(|| shared.sync(move || paused.recv().map_err(io::Error::other)));
             until_asked(&shared, 1);
-            let waiting: Vec<_> = (0..8)
-                .map(|_| scope.spawn(|| shared.sync_by(count)))
-                .collect();
+            let waiting: Vec<_> = (0..8).map(|_| scope.spawn(|| shared.sync(count))).collect();
             until_asked(&shared, 9);
             assert!(!waiting.iter().any(|thread| thread.is_finished()));
             go_on.send(()).unwrap();
@@ -118,15 +101,16 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("d");
         std::fs::create_dir(&path).unwrap();
-        let shared = SharedSync::new(path.clone());
+        let shared = SharedSync::default();
+        let sync = || shared.sync(|| eggs_durable::sync_directory(&path));
         std::thread::scope(|scope| {
             for _ in 0..8 {
-                scope.spawn(|| (0..20).for_each(|_| shared.sync().unwrap()));
+                scope.spawn(|| (0..20).for_each(|_| sync().unwrap()));
             }
         });
         std::fs::remove_dir(&path).unwrap();
-        assert!(shared.sync().is_err());
+        assert!(sync().is_err());
         std::fs::create_dir(&path).unwrap();
-        assert!(shared.sync().is_err(), "a failure is never retried");
+        assert!(sync().is_err(), "a failure is never retried");
     }
 }

@@ -4,7 +4,6 @@
 //! and the reserve covers its name. If even that fails, the tombstone exists only in memory. After
 //! a restart within minutes, a replayed certificate could then restore the block. That costs its
 //! space until a scrub finds it, but never data.
-//! block back, which costs its space until a scrub finds it but never data.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};

@@ -73,26 +73,29 @@ impl DiskCounters {
                 let entry = entry.map_err(failed())?;
                 if entry.file_name().to_str().and_then(parse_block).is_some() {
                     let length = entry.metadata().map_err(failed())?.len();
-                    counters.added(length);
+                    counters.added(counted_bytes(length));
                 }
             }
         }
         Ok(counters)
     }
 
-    /// Counts a new block file of this length.
-    pub fn added(&self, file_len: u64) {
+    /// Counts a new block with so many bytes of data.
+    pub fn added(&self, bytes: u64) {
         self.blocks.fetch_add(1, Ordering::Relaxed);
-        let data = data_bytes(file_len).unwrap_or(file_len);
-        self.bytes.fetch_add(data, Ordering::Relaxed);
+        self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Counts the removal of a block file of this length.
-    pub fn removed(&self, file_len: u64) {
+    /// Counts the removal of a block with so many bytes of data.
+    pub fn removed(&self, bytes: u64) {
         self.blocks.fetch_sub(1, Ordering::Relaxed);
-        let data = data_bytes(file_len).unwrap_or(file_len);
-        self.bytes.fetch_sub(data, Ordering::Relaxed);
+        self.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
+}
+
+/// The bytes that count for a block file of this length, which may be invalid.
+pub(crate) fn counted_bytes(file_len: u64) -> u64 {
+    data_bytes(file_len).unwrap_or(file_len)
 }
 
 impl Disk {

@@ -6,10 +6,13 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
+use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockFacts, BlockId, CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, MacTag, Statement, Time};
 
 use crate::format::{file_bytes, is_block_size, trailer};
+use crate::paths::slot_of;
+use crate::usage::counted_bytes;
 use crate::write_contents::{WriteMode, write_contents};
 use crate::{BlockSummary, Disk, StoreError};
 
@@ -22,6 +25,14 @@ pub struct WriteOrder {
     pub expiry: Time,
     /// The permission to write it.
     pub certificate: MacTag,
+}
+
+/// What a disk has of a block before a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum StoredCopy {
+    Missing,
+    Damaged,
+    Whole,
 }
 
 /// A temporary file, removed on drop unless it was published.
@@ -54,7 +65,11 @@ impl Disk {
             return Err(BlockRefusal::BadPayload.into());
         }
         self.refuse_if_fenced()?;
-        if self.is_stored(facts)? {
+        let found = self.stored_copy(facts)?;
+        let is_packed = self.packs.find(facts.block).is_some();
+        if is_packed || (found == StoredCopy::Missing && self.packs_new(facts.size)) {
+            self.write_packed(facts.block, payload, &trailer)?;
+        } else if found == StoredCopy::Whole {
             // An earlier write may have been interrupted before its name was durable.
             self.sync_slot(facts.block)?;
         } else {
@@ -91,17 +106,18 @@ impl Disk {
         Ok(())
     }
 
-    /// Returns true if the disk has the same block, undamaged.
-    fn is_stored(&self, facts: &BlockFacts) -> Result<bool, StoreError> {
+    /// Verifies what the disk has of the block.
+    fn stored_copy(&self, facts: &BlockFacts) -> Result<StoredCopy, StoreError> {
         let certified = BlockSummary {
             size: facts.size,
             checksum: facts.checksum,
         };
         match self.check(facts.block) {
-            Ok(found) if found == certified => Ok(true),
+            Ok(found) if found == certified => Ok(StoredCopy::Whole),
             // A shard uses each block id once, so different content indicates a serious fault.
             Ok(_) => Err(BlockRefusal::BadPayload.into()),
-            Err(StoreError::Refused(BlockRefusal::NotFound | BlockRefusal::Damaged)) => Ok(false),
+            Err(StoreError::Refused(BlockRefusal::NotFound)) => Ok(StoredCopy::Missing),
+            Err(StoreError::Refused(BlockRefusal::Damaged)) => Ok(StoredCopy::Damaged),
             Err(error) => Err(error),
         }
     }
@@ -150,9 +166,9 @@ impl Disk {
         temporary.published = true;
         if let Some(replaced) = replaced {
             self.open.forget(block);
-            self.counters.removed(replaced);
+            self.counters.removed(counted_bytes(replaced));
         }
-        self.counters.added(length);
+        self.counters.added(counted_bytes(length));
         Ok(())
     }
 
@@ -160,12 +176,12 @@ impl Disk {
     pub(crate) fn sync_slot(&self, block: BlockId) -> Result<(), StoreError> {
         self.slot(block)
             .sync
-            .sync()
+            .sync(|| sync_directory(&self.paths.slot(slot_of(block))))
             .map_err(|error| self.fence("sync a directory of blocks", error))
     }
 
     /// A full disk is a refusal. Nothing was acknowledged, so the disk is not fenced.
-    fn write_failed(&self, error: io::Error) -> StoreError {
+    pub(crate) fn write_failed(&self, error: io::Error) -> StoreError {
         match error.kind() {
             io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
                 BlockRefusal::NoSpace.into()

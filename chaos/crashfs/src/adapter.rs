@@ -271,6 +271,9 @@ impl Filesystem for FuseAdapter {
     ) {
         let outcome = match FallocateFlags::from_bits_retain(mode as u32) {
             FallocateFlags::KEEP_SIZE => Ok(()), // space is not counted
+            flags if flags == FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE => {
+                self.change(|tree| tree.content_mut(ino.0)?.punch_hole(offset, length))
+            }
             flags if flags.is_empty() => {
                 self.change(|tree| tree.content_mut(ino.0)?.allocate(offset, length))
             }

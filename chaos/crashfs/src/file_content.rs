@@ -79,6 +79,14 @@ impl FileContent {
         Ok(())
     }
 
+    /// Turns a range into zeros. The file keeps its size.
+    pub fn punch_hole(&mut self, at: u64, len: u64) -> Result<(), Errno> {
+        match self.read(at, end(0, len)?).len() {
+            0 => Ok(()),
+            inside => self.write(at, &vec![0; inside]),
+        }
+    }
+
     /// Makes the content durable.
     pub fn sync(&mut self) {
         for change in self.unsynced.drain(..) {

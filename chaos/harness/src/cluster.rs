@@ -321,7 +321,7 @@ impl TestCluster {
         Ok(())
     }
 
-    /// All block files below the disk directories.
+    /// All block files and packs below the disk directories.
     pub fn block_files(&self) -> Result<Vec<PathBuf>> {
         let mut found = Vec::new();
         let data = self.dir().join("data");
@@ -336,6 +336,13 @@ impl TestCluster {
         }
         found.sort();
         Ok(found)
+    }
+
+    /// All blocks in these files.
+    pub fn blocks(&self) -> Result<Vec<crate::StoredBlock>> {
+        let files = self.block_files()?;
+        let blocks = files.iter().map(|file| crate::StoredBlock::all_in(file));
+        Ok(blocks.flatten().collect())
     }
 
     /// The data directory of a process.

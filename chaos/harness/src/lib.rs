@@ -29,6 +29,7 @@ mod random;
 mod replicas;
 pub mod report;
 mod small_disk;
+mod stored_block;
 mod wait;
 pub mod workload;
 
@@ -49,4 +50,5 @@ pub use programs::{ProgramOutput, program_dir};
 pub use random::Random;
 pub use replicas::{meta, meta_status, votes};
 pub use small_disk::DiskBallast;
+pub use stored_block::StoredBlock;
 pub use wait::{eventually, until};

@@ -53,6 +53,18 @@ impl Feature {
         name: "the policy hdd",
         since: FeatureLevel(2),
     };
+
+    /// Files on disks that hold many small blocks.
+    pub const PACKS: Self = Self {
+        name: "packs of small blocks",
+        since: FeatureLevel(2),
+    };
+
+    /// [`ClientIdentity::gids`](crate::ClientIdentity::gids), which older servers take for users.
+    pub const IDENTITY_GROUPS: Self = Self {
+        name: "an identity with users and groups",
+        since: FeatureLevel(2),
+    };
 }
 
 /// What a level adds.
@@ -73,7 +85,7 @@ pub const LEVELS: &[LevelChange] = &[
     },
     LevelChange {
         version: "0.2.0",
-        adds: Feature::AGEING.name,
+        adds: "the policy hdd, packs of small blocks, and identities with users and groups",
     },
 ];
 

@@ -2,7 +2,9 @@
 
 use std::path::{Path, PathBuf};
 
-use eggs_block_store::{Disk, DiskOptions, EraseOrder, StoreError, WriteOrder};
+use eggs_block_store::{
+    Disk, DiskLayout, DiskOptions, EraseOrder, OpenError, StoreError, WriteOrder,
+};
 use eggs_crashfs::Ext4Volume;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{
@@ -17,6 +19,8 @@ pub const DIRECT: DiskOptions = DiskOptions {
     direct_bytes_min: 5 * PAGE_BYTES as u64,
     ..OPTIONS
 };
+
+pub const LAYOUTS: [DiskLayout; 2] = [DiskLayout::Files, DiskLayout::FilesAndPacks];
 
 /// A file system of its own; `None` where we may not mount.
 pub fn volume(home: &Path) -> Option<Ext4Volume> {
@@ -133,6 +137,27 @@ impl Fixture {
         assert_eq!(files.len(), 1, "{files:?}");
         files[0].clone()
     }
+}
+
+/// Opens or creates a disk that stores small blocks in this way.
+pub fn open_as(layout: DiskLayout, path: &Path, options: &DiskOptions) -> Result<Disk, OpenError> {
+    let disk = Disk::open_or_create(path, options)?;
+    if layout == DiskLayout::FilesAndPacks {
+        disk.allow_packs();
+    }
+    Ok(disk)
+}
+
+/// The file that has these bytes at the beginning of a page, and their offset.
+pub fn find_content(disk: &Path, bytes: &[u8]) -> Option<(PathBuf, u64)> {
+    let mut files = files_below(disk);
+    files.sort();
+    files.into_iter().find_map(|path| {
+        let all = std::fs::read(&path).ok()?;
+        let mut pages = (0..all.len()).step_by(PAGE_BYTES);
+        let at = pages.find(|at| all[*at..].starts_with(bytes))?;
+        Some((path, at as u64))
+    })
 }
 
 pub fn files_below(dir: &Path) -> Vec<PathBuf> {

@@ -3,13 +3,13 @@
 
 use std::path::Path;
 
-use eggs_block_store::{Disk, PipePool, StoreError};
+use eggs_block_store::{Disk, DiskLayout, PipePool, StoreError};
 use eggs_crashfs::forget;
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, PAGE_BYTES};
 
 use crate::common::{Aligned, DIRECT, NOW, content, files_below, may_erase, may_write, refusal};
-use crate::common::{volume, write};
+use crate::common::{LAYOUTS, open_as, volume, write};
 
 const PAGES: usize = 16;
 /// Pages of the bad block in front of the place from which nothing can be read. The kernel may give
@@ -76,6 +76,10 @@ fn what_a_disk_cannot_read_is_unreadable_and_the_rest_is_served() {
 
 #[test]
 fn a_disk_that_cannot_be_changed_any_more_is_fenced() {
+    LAYOUTS.into_iter().for_each(fenced_after_a_failed_change);
+}
+
+fn fenced_after_a_failed_change(layout: DiskLayout) {
     let home = tempfile::tempdir().unwrap();
     let Some(volume) = volume(home.path()) else {
         return;
@@ -84,7 +88,7 @@ fn a_disk_that_cannot_be_changed_any_more_is_fenced() {
     let bytes = Aligned::copy(&content(2, 1));
     let other = BlockId(0x2203);
     for change in [Change::Write, Change::Erase] {
-        let disk = Disk::open_or_create(&place, &DIRECT).unwrap();
+        let disk = open_as(layout, &place, &DIRECT).unwrap();
         let order = write(&disk, BlockId(0x1103), &bytes);
         volume.cut_power().unwrap();
         let first = match change {
@@ -101,6 +105,39 @@ fn a_disk_that_cannot_be_changed_any_more_is_fenced() {
     // What was acknowledged is there once the disk is well again.
     let disk = Disk::open(&place, &DIRECT).unwrap();
     assert!(disk.check(BlockId(0x1103)).is_ok() && !disk.is_fenced());
+}
+
+#[test]
+fn a_disk_opens_and_serves_the_rest_if_a_pack_is_unreadable() {
+    let home = tempfile::tempdir().unwrap();
+    let Some(volume) = volume(home.path()) else {
+        return;
+    };
+    let place = volume.path().join("disk");
+    let bytes = [1, 2].map(|seed| content(2, seed));
+    let blocks = [BlockId(0x1103), BlockId(0x2203)];
+    // Each start begins a pack.
+    for (block, bytes) in blocks.iter().zip(&bytes) {
+        let disk = open_as(DiskLayout::FilesAndPacks, &place, &DIRECT).unwrap();
+        write(&disk, *block, bytes);
+    }
+    let mut packs = files_below(&place.join("packs"));
+    packs.sort();
+    let table_on_device = |pack: &Path| {
+        let table = std::fs::read(pack).unwrap();
+        forget(pack).unwrap();
+        volume.find(&table[..PAGE_BYTES]).unwrap().unwrap()
+    };
+    let tables = [0, 1].map(|at| table_on_device(&packs[at]));
+    let bad = usize::from(tables[1] > tables[0]);
+    volume.fail_from(tables[bad]).unwrap();
+
+    let disk = Disk::open(&place, &DIRECT).unwrap();
+    assert_eq!(refusal(disk.check(blocks[bad])), BlockRefusal::NotFound);
+    assert_eq!(disk.list(None, 10).unwrap().blocks[0].0, blocks[1 - bad]);
+    let usage = disk.usage().unwrap();
+    assert!(usage.io_errors > 0 && !usage.fenced, "{usage:?}");
+    assert!(packs[bad].exists());
 }
 
 #[derive(Clone, Copy)]

@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
-use eggs_block_store::{Disk, DiskOptions};
+use eggs_block_store::{Disk, DiskLayout, DiskOptions};
 use eggs_proto::BlockId;
 use eggs_proto::block::BlockRefusal;
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
 use crate::common::{
-    Aligned, DIRECT, NOW, OPTIONS, content, fixture, may_erase, may_write, refusal, write,
+    Aligned, DIRECT, LAYOUTS, NOW, OPTIONS, content, fixture, may_erase, may_write, open_as,
+    refusal, write,
 };
 
 struct Tmpfs(tempfile::TempDir);
@@ -72,21 +73,26 @@ fn check_full(disk: &Disk) {
 
 #[test]
 fn a_full_file_system() {
-    let Some(tmpfs) = Tmpfs::new() else {
-        eprintln!("skipped: mounting a tmpfs needs root");
-        return;
-    };
-    let disk = Disk::create(tmpfs.path(), &OPTIONS).unwrap();
-    check_full(&disk);
+    for layout in LAYOUTS {
+        let Some(tmpfs) = Tmpfs::new() else {
+            eprintln!("skipped: mounting a tmpfs needs root");
+            return;
+        };
+        check_full(&open_as(layout, tmpfs.path(), &OPTIONS).unwrap());
+    }
 }
 
 #[test]
 fn a_file_system_that_others_filled_to_the_last_byte() {
+    LAYOUTS.into_iter().for_each(filled_by_others);
+}
+
+fn filled_by_others(layout: DiskLayout) {
     let Some(tmpfs) = Tmpfs::new() else {
         eprintln!("skipped: mounting a tmpfs needs root");
         return;
     };
-    let disk = Disk::create(tmpfs.path(), &OPTIONS).unwrap();
+    let disk = open_as(layout, tmpfs.path(), &OPTIONS).unwrap();
     let order = write(&disk, BlockId(0x100), &content(4, 0));
     let filled = std::fs::write(tmpfs.path().join("tmp/other"), vec![1; 8 << 20]);
     assert!(filled.is_err(), "the file system must be full");

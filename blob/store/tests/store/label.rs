@@ -62,9 +62,9 @@ fn other_directories_are_refused_with_a_sentence() {
         fs::write(&label, text).unwrap();
         Disk::open(&path, &OPTIONS).unwrap_err().to_string()
     };
-    let version = sentence(&good.replace("\"format_version\": 1", "\"format_version\": 2"));
+    let version = sentence(&good.replace("\"format_version\": 1", "\"format_version\": 3"));
     assert!(
-        version.contains("has format version 2, this build understands only 1"),
+        version.contains("has format version 3, but this program knows only those up to 2"),
         "{version}"
     );
     for damaged in [

@@ -10,5 +10,6 @@ mod failing_disk;
 mod format;
 mod full_disk;
 mod label;
+mod packs;
 mod power;
 mod reading;

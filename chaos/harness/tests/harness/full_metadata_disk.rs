@@ -216,7 +216,7 @@ fn growth_is_refused_and_all_else_goes_on() -> Result<()> {
     let listed = fs::read_dir(&dir).context("list")?.count();
     assert_eq!(listed, kept.len(), "what was refused or deleted is there");
     until("the collector has taken what was deleted", BOUND, || {
-        cluster.block_files().is_ok_and(|files| {
+        cluster.blocks().is_ok_and(|files| {
             let extents = kept.iter().filter(|seed| !seed.is_multiple_of(2)).count();
             files.len() <= extents * 14
         })
@@ -264,11 +264,11 @@ fn full_shards(cluster: &TestCluster, load: &Load) -> Result<()> {
     for seed in (1..20).step_by(2) {
         read_back(&gone, seed)?;
     }
-    let blocks = cluster.block_files()?.len();
+    let blocks = cluster.blocks()?.len();
     fs::remove_dir_all(&gone).context("delete a tree while all is full")?;
     until("its blocks are collected while all is full", BOUND, || {
         cluster
-            .block_files()
+            .blocks()
             .is_ok_and(|files| files.len() + 10 * 8 <= blocks)
     })?;
     drop(ballast);

@@ -2,20 +2,21 @@
 //! are made again elsewhere, and then as many failure domains as before may be lost.
 
 use std::fs;
-use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use eggs_harness::{ClusterOptions, SeededContent, TestCluster, check_files, until, write_files};
+use eggs_harness::{
+    ClusterOptions, SeededContent, StoredBlock, TestCluster, check_files, until, write_files,
+};
 
 const PATIENCE: Duration = Duration::from_secs(180);
 
-/// Block files of a domain's disks.
-fn blocks_of(cluster: &TestCluster, domain: &str) -> Result<Vec<std::path::PathBuf>> {
+/// Blocks of a domain's disks.
+fn blocks_of(cluster: &TestCluster, domain: &str) -> Result<Vec<StoredBlock>> {
     let part = format!("/{domain}/");
-    let mut files = cluster.block_files()?;
-    files.retain(|path| path.display().to_string().contains(&part));
-    Ok(files)
+    let mut blocks = cluster.blocks()?;
+    blocks.retain(|block| block.path.display().to_string().contains(&part));
+    Ok(blocks)
 }
 
 fn disks_of_domain(cluster: &TestCluster, domain: &str) -> Result<Vec<String>> {
@@ -28,20 +29,14 @@ fn disks_of_domain(cluster: &TestCluster, domain: &str) -> Result<Vec<String>> {
         .collect())
 }
 
-fn rot(path: &Path) -> Result<()> {
-    let mut bytes = fs::read(path)?;
-    bytes[2345] ^= 0x08;
-    fs::write(path, bytes).with_context(|| format!("spoil {}", path.display()))
-}
-
 /// From a read that meets damage to the end of what was damaged.
 const SOON: Duration = Duration::from_secs(30);
 
-/// Block files that were made meanwhile.
-fn made_since(cluster: &TestCluster, before: &[PathBuf]) -> Result<Vec<PathBuf>> {
-    let mut files = cluster.block_files()?;
-    files.retain(|path| !before.contains(path));
-    Ok(files)
+/// Blocks that were made meanwhile.
+fn made_since(cluster: &TestCluster, before: &[StoredBlock]) -> Result<Vec<StoredBlock>> {
+    let mut blocks = cluster.blocks()?;
+    blocks.retain(|block| !before.contains(block));
+    Ok(blocks)
 }
 
 #[test]
@@ -49,7 +44,7 @@ fn what_a_reader_finds_damaged_is_made_again_within_half_a_minute() -> Result<()
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let mut rotten = Vec::new();
     for name in ["read", "unread"] {
-        let before = cluster.block_files()?;
+        let before = cluster.blocks()?;
         let path = cluster.mount().join(name);
         fs::write(
             path,
@@ -62,8 +57,8 @@ fn what_a_reader_finds_damaged_is_made_again_within_half_a_minute() -> Result<()
         let made = made_since(&cluster, &before)?;
         // As many as can be lost of 10+4: not all of them are parity, which nobody reads.
         let some = made.get(..4).context("blocks of a file")?.to_vec();
-        for path in &some {
-            rot(path)?;
+        for block in &some {
+            block.rot()?;
         }
         rotten.push(some);
     }
@@ -83,11 +78,11 @@ fn what_a_reader_finds_damaged_is_made_again_within_half_a_minute() -> Result<()
     let met = Instant::now();
     until("what was read has been replaced", SOON, || {
         let _ = get();
-        rotten[0].iter().any(|path| !path.exists())
+        rotten[0].iter().any(|block| !block.exists())
     })?;
     eprintln!("replaced {:?} after it was met", met.elapsed());
     // Neither a scrub nor anything else did it.
-    assert!(rotten[1].iter().all(|path| path.exists()));
+    assert!(rotten[1].iter().all(StoredBlock::exists));
     get()
 }
 
@@ -114,13 +109,13 @@ fn drained_and_rotten_blocks_are_made_again() -> Result<()> {
     let mut rotten = blocks_of(&cluster, "blocks0")?;
     rotten.extend(blocks_of(&cluster, "blocks7")?);
     assert!(!rotten.is_empty());
-    for path in &rotten {
-        rot(path)?;
+    for block in &rotten {
+        block.rot()?;
     }
     // A scrub begins when the process does.
     cluster.kill_unseen("gc0")?;
     until("every rotten block has been replaced", PATIENCE, || {
-        rotten.iter().all(|path| !path.exists())
+        rotten.iter().all(|block| !block.exists())
     })?;
 
     for victim in ["blocks1", "blocks5", "blocks8", "blocks15"] {

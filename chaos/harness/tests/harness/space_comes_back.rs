@@ -31,7 +31,7 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
     fs::rename(tree.join("a/20000"), tree.join("c/moved")).context("move across directories")?;
     fs::write(tree.join("c/3000000"), "replaced").context("replace a file")?;
     assert!(!cluster.block_files()?.is_empty());
-    let before = cluster.block_files()?.len();
+    let before = cluster.blocks()?.len();
 
     cluster
         .cli(&["policy", "set", "/", "snapshot", "--keep", "1h"])?
@@ -39,7 +39,7 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
     fs::remove_dir_all(&tree).context("remove the tree")?;
     assert!(!tree.exists());
     assert_eq!(
-        cluster.block_files()?.len(),
+        cluster.blocks()?.len(),
         before,
         "blocks went although snapshots are kept"
     );

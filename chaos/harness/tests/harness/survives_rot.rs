@@ -20,15 +20,13 @@ fn a_flipped_bit_in_each_block_file_of_a_domain_is_decoded_away() -> Result<()> 
     }
     // Every block of four failure domains rots: as much as the parity can bear.
     let mut rotten = 0;
-    for path in cluster.block_files()? {
-        let text = path.display().to_string();
+    for block in cluster.blocks()? {
+        let text = block.path.display().to_string();
         if ["blocks0/", "blocks3/", "blocks7/", "blocks12/"]
             .iter()
             .any(|domain| text.contains(domain))
         {
-            let mut bytes = fs::read(&path)?;
-            bytes[1234] ^= 0x10;
-            fs::write(&path, bytes)?;
+            block.rot()?;
             rotten += 1;
         }
     }

@@ -4,13 +4,14 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use eggs_block_store::{Disk, DiskOptions};
+use eggs_block_store::{Disk, DiskLayout, DiskOptions};
 use eggs_crashfs::{CrashPolicy, CrashTree, PowerBudget, SurvivalRate};
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockId, FailureDomainId};
 
 use super::{Acknowledged, with_power, without_a_cut};
 use crate::common::{Aligned, DIRECT, NOW, content, files_below, may_erase, may_write, refusal};
+use crate::common::{find_content, open_as};
 
 /// Under which the disk is opened in the second half: its label is written anew.
 const MOVED: DiskOptions = DiskOptions {
@@ -31,7 +32,7 @@ enum Step {
 }
 
 /// Every way through writing and erasing.
-const STEPS: [Step; 15] = {
+const STEPS: [Step; 16] = {
     use Step::{Erase, Rot, Write, WriteErased};
     [
         Write(1),
@@ -42,6 +43,7 @@ const STEPS: [Step; 15] = {
         Write(3),
         Rot(3),
         Write(3), // in the place of what is damaged
+        Write(6), // proved again after a start
         Erase(4), // never written
         WriteErased(4),
         Erase(6),
@@ -62,13 +64,13 @@ fn pages(number: u64) -> Aligned {
     Aligned::copy(&content(number as usize, number as u8))
 }
 
-/// Turns bits of the only file of that name.
+/// Turns bits of a block, unless an earlier attempt has done so.
 fn rot(disk: &Disk, number: u64) -> std::io::Result<()> {
-    let name = block(number).to_string();
-    let files = files_below(&disk.path().join("blocks"));
-    let file = files.iter().find(|file| file.ends_with(&name)).unwrap();
+    let Some((file, offset)) = find_content(disk.path(), &pages(number)) else {
+        return Ok(());
+    };
     let file = OpenOptions::new().write(true).open(file)?;
-    file.write_all_at(&[!number as u8; 600], 100)?;
+    file.write_all_at(&[!number as u8; 600], offset + 100)?;
     file.sync_all()
 }
 
@@ -123,6 +125,9 @@ impl Progress {
         while self.done < STEPS.len() {
             let options = self.options();
             let disk = Disk::open(path, options).ok()?;
+            if disk.label().layout == DiskLayout::FilesAndPacks {
+                disk.allow_packs();
+            }
             while self.done < STEPS.len() && std::ptr::eq(options, self.options()) {
                 take(STEPS[self.done], &disk, &mut self.known)?;
                 self.done += 1;
@@ -142,7 +147,8 @@ impl Progress {
 /// Opens the disk with power for no change, then for one, and so on, until it is open.
 fn open_between_cuts(mut tree: CrashTree, progress: &Progress, seed: u64) -> CrashTree {
     for changes in 0.. {
-        let open = |path: &Path| Disk::open(path, progress.options()).is_ok();
+        let open =
+            |path: &Path| Disk::open(path, progress.options()).is_ok_and(|disk| !disk.is_fenced());
         let (left, opened) = with_power(tree, PowerBudget::for_changes(changes), open).unwrap();
         tree = left.survivor(&mut CrashPolicy::new(
             SurvivalRate::Some,
@@ -191,7 +197,16 @@ fn end_once(made: &CrashTree, changes: u64, end: End) -> bool {
 
 #[test]
 fn nothing_acknowledged_is_lost_wherever_the_power_goes() {
-    let make = |path: &Path| drop(Disk::create(path, &DIRECT).unwrap());
+    end_everywhere(DiskLayout::Files);
+}
+
+#[test]
+fn nothing_acknowledged_is_lost_from_packs_wherever_the_power_goes() {
+    end_everywhere(DiskLayout::FilesAndPacks);
+}
+
+fn end_everywhere(layout: DiskLayout) {
+    let make = |path: &Path| drop(open_as(layout, path, &DIRECT).unwrap());
     let Some((made, ())) = without_a_cut(CrashTree::default(), make) else {
         return;
     };

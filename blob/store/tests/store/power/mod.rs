@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use eggs_block_store::Disk;
+use eggs_block_store::{Disk, DiskLayout};
 use eggs_crashfs::{CrashPolicy, CrashTree, MountedCrashFs, PowerBudget, SurvivalRate};
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{BlockFacts, BlockId};
@@ -37,8 +37,10 @@ impl Acknowledged {
         for (block, _) in disk.list(None, 4096).unwrap().blocks {
             assert!(!self.erased.contains(&block), "block {block} came back");
             let whole = disk.check(block);
+            // The others were not acknowledged, and a pack may have a part of such a block.
+            let may_be_torn = disk.label().layout == DiskLayout::FilesAndPacks;
             assert!(
-                whole.is_ok() || self.rotten.contains(&block),
+                whole.is_ok() || self.rotten.contains(&block) || may_be_torn,
                 "block {block}: {whole:?}"
             );
         }

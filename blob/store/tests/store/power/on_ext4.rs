@@ -4,11 +4,11 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use eggs_block_store::Disk;
+use eggs_block_store::{Disk, DiskLayout};
 use parking_lot::Mutex;
 
 use super::{Acknowledged, write_until_the_cut};
-use crate::common::{DIRECT, volume};
+use crate::common::{DIRECT, LAYOUTS, open_as, volume};
 
 const CUTS: u64 = 4;
 const WRITERS: u64 = 4;
@@ -16,6 +16,10 @@ const BLOCKS_BEFORE_CUT: u64 = 60;
 
 #[test]
 fn nothing_acknowledged_is_lost_and_nothing_erased_comes_back() {
+    LAYOUTS.into_iter().for_each(cut_again_and_again);
+}
+
+fn cut_again_and_again(layout: DiskLayout) {
     let home = tempfile::tempdir().unwrap();
     let Some(volume) = volume(home.path()) else {
         return;
@@ -23,7 +27,7 @@ fn nothing_acknowledged_is_lost_and_nothing_erased_comes_back() {
     let place = volume.path().join("disk");
     let (next, known) = (AtomicU64::new(1), Mutex::new(Acknowledged::default()));
     for cut in 1..=CUTS {
-        let disk = Disk::open_or_create(&place, &DIRECT).unwrap();
+        let disk = open_as(layout, &place, &DIRECT).unwrap();
         known.lock().check(&disk);
         let off = AtomicBool::new(false);
         std::thread::scope(|scope| {

@@ -2,24 +2,28 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use eggs_block_store::Disk;
+use eggs_block_store::{Disk, DiskLayout};
 use eggs_crashfs::{CrashPolicy, CrashTree, PowerBudget, SurvivalRate};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::{Acknowledged, with_power, without_a_cut, write_until_the_cut};
-use crate::common::DIRECT;
+use crate::common::{DIRECT, LAYOUTS, open_as};
 
 const CUTS: u64 = 24;
 const WRITERS: u64 = 4;
 
 #[test]
 fn nothing_acknowledged_is_lost_when_the_power_goes_under_several_writers() {
+    LAYOUTS.into_iter().for_each(cut_again_and_again);
+}
+
+fn cut_again_and_again(layout: DiskLayout) {
     let seed = rand::rng().random();
     println!("seed {seed:#x}");
     let mut rng = StdRng::seed_from_u64(seed);
-    let make = |path: &std::path::Path| drop(Disk::create(path, &DIRECT).unwrap());
+    let make = |path: &std::path::Path| drop(open_as(layout, path, &DIRECT).unwrap());
     let Some((mut tree, ())) = without_a_cut(CrashTree::default(), make) else {
         return;
     };
@@ -28,10 +32,14 @@ fn nothing_acknowledged_is_lost_when_the_power_goes_under_several_writers() {
         let power = PowerBudget::for_changes(rng.random_range(0..300));
         let (left, ()) = with_power(tree, power, |path| {
             // What an earlier cut left to clear away may need more power than there is.
-            let Ok(disk) = Disk::open(path, &DIRECT) else {
+            let disk = Disk::open(path, &DIRECT).ok();
+            let Some(disk) = disk.filter(|disk| !disk.is_fenced()) else {
                 return;
             };
             known.lock().check(&disk);
+            if layout == DiskLayout::FilesAndPacks {
+                disk.allow_packs();
+            }
             let off = AtomicBool::new(false);
             std::thread::scope(|scope| {
                 for _ in 0..WRITERS {

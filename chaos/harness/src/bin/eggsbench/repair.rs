@@ -65,9 +65,9 @@ fn repair(
         .map(|id| ImpatientCollector::start(cluster, id))
         .collect::<Result<Vec<_>>>()?;
     let lost = cluster
-        .block_files()?
+        .blocks()?
         .iter()
-        .filter(|path| path.starts_with(cluster.data(host)))
+        .filter(|block| block.path.starts_with(cluster.data(host)))
         .count() as f64;
     cluster.eggsrun(&["kill", host])?.ok()?;
     let has_lost_blocks = || {
