@@ -610,10 +610,13 @@ pub enum IdentityVerb {
         /// May be given several times.
         #[arg(long = "root", value_name = "PATH[:ro]", required = true)]
         roots: Vec<OsString>,
-        /// A user whose files it may create and change; all users if none is given. May be given
-        /// several times.
+        /// A user that it acts as; without any, it may use all files. May be given several times.
         #[arg(long = "uid", value_name = "UID")]
         uids: Vec<u32>,
+        /// A group of these users; without any, the groups with their numbers. May be given several
+        /// times.
+        #[arg(long = "gid", value_name = "GID", requires = "uids")]
+        gids: Vec<u32>,
         /// Days until the credential expires.
         #[arg(long, value_name = "DAYS", default_value_t = 90, value_parser = clap::value_parser!(u64).range(1..=3650))]
         days: u64,

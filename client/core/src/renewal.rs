@@ -93,6 +93,7 @@ mod tests {
                 serial: 1000,
                 roots: Vec::new(),
                 uids: Vec::new(),
+                gids: Vec::new(),
                 renewal,
                 expires: Time(2000),
             },

@@ -95,6 +95,10 @@ pub trait StorageBackend: Send + Sync + 'static {
     async fn check_quota(&self, _dir: InodeId) -> FsResult<()> {
         Ok(())
     }
+    /// Refuses if the cluster takes no new files of this user from this mount.
+    fn check_owner(&self, _uid: u32) -> FsResult<()> {
+        Ok(())
+    }
     /// How much fits into a directory.
     async fn space(&self, dir: InodeId) -> FsResult<FreeSpace>;
 }

@@ -309,6 +309,13 @@ impl StorageBackend for Cluster {
             .map_err(told)
     }
 
+    fn check_owner(&self, uid: u32) -> FsResult<()> {
+        match self.client.identity() {
+            Some(identity) if identity.obeys_modes() && !identity.may_own(uid) => Err(Errno::ACCES),
+            Some(_) | None => Ok(()),
+        }
+    }
+
     async fn space(&self, dir: InodeId) -> FsResult<FreeSpace> {
         let quotas = self.client.quotas(self.inside(dir)).await.map_err(told)?;
         let files = quotas.iter().filter(|quota| quota.free_files().is_some());

@@ -14,6 +14,8 @@ pub type FsResult<T> = Result<T, Errno>;
 impl Errno {
     /// Not permitted.
     pub const PERM: Self = Self(libc::EPERM);
+    /// Permission denied.
+    pub const ACCES: Self = Self(libc::EACCES);
     /// No such file or directory.
     pub const NOENT: Self = Self(libc::ENOENT);
     /// A signal came first.

@@ -85,6 +85,7 @@ mod tests {
                 right: AccessRight::Read,
             }],
             uids: Vec::new(),
+            gids: Vec::new(),
             renewal: RenewalRule::ByOperator,
             expires: Time(1),
         }

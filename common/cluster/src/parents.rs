@@ -1,10 +1,11 @@
-//! What a process knows about the parents of directories. Quotas and client identities need it.
+//! What a process knows about the parents and modes of directories. Quotas and client identities
+//! need it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{InodeId, Refusal};
+use eggs_proto::{InodeId, Ownership, Refusal};
 
 /// Most remembered directories.
 const REMEMBERED_MAX: usize = 65_536;
@@ -16,9 +17,16 @@ pub(crate) struct TimedValue<T> {
     pub(crate) at: Duration,
 }
 
-/// The parent of each directory; `None` above the root and for removed inodes.
+/// What is known of each directory; `None` for removed inodes.
 #[derive(Debug, Default)]
-pub(crate) struct ParentView(BTreeMap<InodeId, TimedValue<Option<InodeId>>>);
+pub(crate) struct ParentView(BTreeMap<InodeId, TimedValue<Option<KnownDirectory>>>);
+
+#[derive(Clone, Copy, Debug)]
+struct KnownDirectory {
+    /// `None` for the root.
+    parent: Option<InodeId>,
+    ownership: Ownership,
+}
 
 impl ParentView {
     /// The parent of a directory. Returns a query if it is not known since `since`.
@@ -27,6 +35,19 @@ impl ParentView {
         dir: InodeId,
         since: Duration,
     ) -> Result<Option<InodeId>, ShardQuery> {
+        Ok(self.known(dir, since)?.and_then(|known| known.parent))
+    }
+
+    /// Owner, group and mode of a directory, in the same way.
+    pub(crate) fn ownership(
+        &self,
+        dir: InodeId,
+        since: Duration,
+    ) -> Result<Option<Ownership>, ShardQuery> {
+        Ok(self.known(dir, since)?.map(|known| known.ownership))
+    }
+
+    fn known(&self, dir: InodeId, since: Duration) -> Result<Option<KnownDirectory>, ShardQuery> {
         let known = self.0.get(&dir).filter(|known| known.at >= since);
         Ok(known.ok_or(ShardQuery::Directory { dir })?.value)
     }
@@ -41,11 +62,14 @@ impl ParentView {
         let ShardQuery::Directory { dir } = query else {
             return;
         };
-        let parent = match answer {
-            Ok(ShardReply::Directory(info)) => (info.parent != *dir).then_some(info.parent),
+        let known = match answer {
+            Ok(ShardReply::Directory(info)) => Some(KnownDirectory {
+                parent: (info.parent != *dir).then_some(info.parent),
+                ownership: Ownership::from(&info.attributes),
+            }),
             Ok(_) | Err(_) => None,
         };
-        remember(&mut self.0, *dir, parent, now);
+        remember(&mut self.0, *dir, known, now);
     }
 }
 

@@ -271,6 +271,7 @@ mod tests {
             serial: 1,
             roots: Vec::new(),
             uids: Vec::new(),
+            gids: Vec::new(),
             renewal: crate::RenewalRule::ByOperator,
             expires: crate::Time(1),
         };

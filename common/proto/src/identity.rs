@@ -16,7 +16,7 @@ pub const IDENTITIES_MAX: usize = 10_000;
 pub const IDENTITY_NAME_BYTES_MAX: usize = 64;
 /// Most directories of an identity.
 pub const IDENTITY_ROOTS_MAX: usize = 16;
-/// Most users of an identity.
+/// Most users of an identity. With groups, users and groups together are one fewer.
 pub const IDENTITY_USERS_MAX: usize = 32;
 
 /// What an identity may do below a directory.
@@ -48,6 +48,7 @@ pub enum RenewalRule {
 
 /// A restricted client: a host, a team or a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "EncodedIdentity", into = "EncodedIdentity")]
 pub struct ClientIdentity {
     /// Its name, for logs: letters, digits, `.`, `_` and `-`.
     pub name: String,
@@ -57,10 +58,68 @@ pub struct ClientIdentity {
     pub roots: Vec<IdentityRoot>,
     /// The users whose files it may create and change; empty for all users.
     pub uids: Vec<u32>,
+    /// The groups of these users. With groups, servers also check the modes of files.
+    pub gids: Vec<u32>,
     /// Whether the client may renew the credential.
     pub renewal: RenewalRule,
     /// When the credential expires.
     pub expires: Time,
+}
+
+/// Stands between users and groups in [`EncodedIdentity::ids`]. POSIX gives it to no user.
+const NO_ID: u32 = u32::MAX;
+
+/// An identity in messages, credentials and tables. Groups came later. They share the list of
+/// users, so that older clients can use a credential with groups.
+#[derive(Serialize, Deserialize)]
+#[serde(rename = "ClientIdentity")]
+struct EncodedIdentity {
+    name: String,
+    serial: u64,
+    roots: Vec<IdentityRoot>,
+    #[serde(rename = "uids")]
+    ids: Vec<u32>,
+    renewal: RenewalRule,
+    expires: Time,
+}
+
+impl From<ClientIdentity> for EncodedIdentity {
+    fn from(identity: ClientIdentity) -> Self {
+        let mut ids = identity.uids;
+        if !identity.gids.is_empty() {
+            ids.push(NO_ID);
+            ids.extend(identity.gids);
+        }
+        Self {
+            name: identity.name,
+            serial: identity.serial,
+            roots: identity.roots,
+            ids,
+            renewal: identity.renewal,
+            expires: identity.expires,
+        }
+    }
+}
+
+impl From<EncodedIdentity> for ClientIdentity {
+    fn from(encoded: EncodedIdentity) -> Self {
+        let mut uids = encoded.ids;
+        let before_last = &uids[..uids.len().saturating_sub(1)];
+        let mut gids = Vec::new();
+        if let Some(at) = before_last.iter().position(|id| *id == NO_ID) {
+            gids = uids.split_off(at + 1);
+            uids.pop();
+        }
+        Self {
+            name: encoded.name,
+            serial: encoded.serial,
+            roots: encoded.roots,
+            uids,
+            gids,
+            renewal: encoded.renewal,
+            expires: encoded.expires,
+        }
+    }
 }
 
 /// Why an identity is not valid.
@@ -72,8 +131,8 @@ pub enum BadIdentity {
     /// No root, too many roots, or a root that is no directory.
     #[error("an identity has 1 to 16 directories")]
     Roots,
-    /// Too many users.
-    #[error("an identity has at most 32 users")]
+    /// Too many users and groups, or groups without users.
+    #[error("an identity has at most 31 users and groups together, and groups only with users")]
     Users,
 }
 
@@ -92,7 +151,11 @@ impl ClientIdentity {
         {
             return Err(BadIdentity::Roots);
         }
-        if self.uids.len() > IDENTITY_USERS_MAX {
+        let has_groups = !self.gids.is_empty();
+        let ids = self.uids.len() + usize::from(has_groups) + self.gids.len();
+        if ids > IDENTITY_USERS_MAX
+            || has_groups && (self.uids.is_empty() || self.uids.contains(&NO_ID))
+        {
             return Err(BadIdentity::Users);
         }
         Ok(())
@@ -106,7 +169,17 @@ impl ClientIdentity {
 
     /// Returns true if the identity may create and change files of this user.
     pub fn may_own(&self, uid: u32) -> bool {
-        self.uids.is_empty() || self.uids.contains(&uid)
+        self.uids.is_empty() || self.uids.contains(&uid) || self.is_root()
+    }
+
+    /// Returns true if servers check the modes of files for this identity.
+    pub fn obeys_modes(&self) -> bool {
+        !self.gids.is_empty() && !self.is_root()
+    }
+
+    /// Without groups, user 0 is a user like any other, as in version 0.1.
+    fn is_root(&self) -> bool {
+        !self.gids.is_empty() && self.uids.contains(&0)
     }
 }
 
@@ -162,7 +235,8 @@ pub struct AccessDenial {
 pub enum AccessProblem {
     /// The inode is not below any root with the necessary right.
     Outside,
-    /// The file or its new attributes belong to another user.
+    /// The inode or its new attributes belong to another user, and its mode does not permit the
+    /// request.
     User(u32),
     /// No restricted client may send this request.
     Request,
@@ -178,7 +252,7 @@ impl fmt::Display for AccessDenial {
         write!(f, "permission denied: identity {identity} ")?;
         match problem {
             AccessProblem::Outside => f.write_str("has no right to this")?,
-            AccessProblem::User(uid) => write!(f, "may not change files of user {uid}")?,
+            AccessProblem::User(uid) => write!(f, "may not do this with a file of user {uid}")?,
             AccessProblem::Request => f.write_str("may not send this request")?,
         }
         match inode {
@@ -204,6 +278,7 @@ mod tests {
                 right: AccessRight::Read,
             }],
             uids: vec![1000],
+            gids: Vec::new(),
             renewal: RenewalRule::ByOperator,
             expires: Time(5),
         }
@@ -235,6 +310,33 @@ mod tests {
             ..identity()
         };
         assert_eq!(bad.check(), Err(BadIdentity::Users));
+    }
+
+    #[test]
+    fn groups_travel_behind_the_users() {
+        let with = |uids: &[u32], gids: &[u32]| ClientIdentity {
+            uids: uids.to_vec(),
+            gids: gids.to_vec(),
+            ..identity()
+        };
+        for identity in [
+            with(&[], &[]),
+            with(&[NO_ID], &[]),
+            with(&[1, 2], &[3, NO_ID]),
+        ] {
+            assert_eq!(identity.check(), Ok(()));
+            let decoded = crate::decode::<ClientIdentity>(&crate::encode(&identity));
+            assert_eq!(decoded.unwrap(), identity);
+        }
+        let old = crate::encode(&with(&[1, NO_ID, 3], &[]));
+        assert_eq!(crate::encode(&with(&[1], &[3])), old);
+        for bad in [
+            with(&[], &[3]),
+            with(&[NO_ID], &[3]),
+            with(&[1; 16], &[3; 16]),
+        ] {
+            assert_eq!(bad.check(), Err(BadIdentity::Users));
+        }
     }
 
     #[test]

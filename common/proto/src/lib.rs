@@ -26,6 +26,7 @@ mod messages;
 mod most_free;
 pub mod moves;
 mod name;
+mod ownership;
 mod page_sums;
 mod policy;
 mod quota;
@@ -68,6 +69,7 @@ pub use messages::{
 };
 pub use most_free::MostFree;
 pub use name::{BadName, Name, NameHash};
+pub use ownership::{DirectoryUse, Ownership};
 pub use policy::{
     AgePolicy, BadPolicy, ClassPolicy, ExtentPlan, ExtentPolicy, ExtentRow, InlinePolicy, Policy,
     PolicyKind, PolicySet, SnapshotPolicy, StripePolicy,

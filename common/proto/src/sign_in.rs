@@ -182,6 +182,7 @@ mod tests {
             serial: 1,
             roots: Vec::new(),
             uids: Vec::new(),
+            gids: Vec::new(),
             renewal: crate::RenewalRule::ByOperator,
             expires: Time(u64::MAX),
         };

@@ -134,6 +134,7 @@ pub(crate) mod tests {
                 serial: 1,
                 roots: vec![root(AccessRight::Read), root(AccessRight::Write)],
                 uids: Vec::new(),
+                gids: Vec::new(),
                 renewal: RenewalRule::ByOperator,
                 expires: Time(2),
             },

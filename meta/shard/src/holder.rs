@@ -6,7 +6,7 @@
 //! directories.
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::{Cookie, InodeId, ShardId};
+use eggs_proto::{Cookie, InodeId, Ownership, ShardId};
 
 use crate::records::{FileLifecycle, FileRecord, InodeRecord};
 use crate::state::StateReader;
@@ -27,8 +27,8 @@ pub enum InodeHolder {
 pub struct HeldInode {
     /// What holds it.
     pub holder: InodeHolder,
-    /// The user that owns it; `None` if this shard has no such inode.
-    pub uid: Option<u32>,
+    /// Its owner, group and mode; `None` if this shard has no such inode.
+    pub ownership: Option<Ownership>,
 }
 
 /// Finds out what holds an inode of this shard. The cookie is that of a client that writes the
@@ -44,14 +44,19 @@ pub fn inode_holder(
         Ok(()) => read.inode(inode)?,
         Err(_) => None,
     };
-    let (holder, uid) = match &record {
+    let (holder, attributes) = match &record {
         Some(InodeRecord::Directory(record)) => {
-            (InodeHolder::Directory(inode), Some(record.attributes.uid))
+            (InodeHolder::Directory(inode), Some(&record.attributes))
         }
-        Some(InodeRecord::File(file)) => (holder(file, cookie), Some(file.attributes.uid)),
+        Some(InodeRecord::File(file)) => (holder(file, cookie), Some(&file.attributes)),
         None => (InodeHolder::Unknown, None),
     };
-    Ok(HeldInode { holder, uid })
+    let ownership = attributes.map(|attributes| Ownership {
+        uid: attributes.uid,
+        gid: attributes.gid,
+        mode: attributes.mode,
+    });
+    Ok(HeldInode { holder, ownership })
 }
 
 fn holder(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {

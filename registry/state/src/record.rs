@@ -373,6 +373,7 @@ mod tests {
                     serial: 1,
                     roots: Vec::new(),
                     uids: vec![2],
+                    gids: Vec::new(),
                     renewal: RenewalRule::ByOperator,
                     expires: Time(3),
                 },

@@ -17,6 +17,7 @@ fn thief() -> Client {
             right: AccessRight::Write,
         }],
         uids: Vec::new(),
+        gids: Vec::new(),
         renewal: RenewalRule::ByOperator,
         expires: Time(u64::MAX),
     };

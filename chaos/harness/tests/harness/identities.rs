@@ -61,6 +61,56 @@ fn a_restricted_client_reaches_only_its_directories() -> Result<()> {
     revoked(&cluster, &one, mount.point())
 }
 
+/// Daily work of user 1000, in a tree where other users have files, too.
+const AS_A_USER: &str = "set -eux
+    mkdir -p home/a/b; head -c 300000 /dev/urandom > home/a/b/large; echo one > home/small
+    cp -a home/a home/copy; mv home/copy/b/large home/moved; ln home/moved home/a/linked
+    cmp home/a/linked home/a/b/large; tar c home/a | tar x -C home/copy; chmod -R go= home
+    ls -lR home; df home; rm -r home/copy
+    echo own > logs/own; echo shared > logs/shared; echo tmp > tmp/own; rm tmp/own
+    cat logs/own logs/shared searchable/public";
+
+#[test]
+fn a_user_works_as_usual_and_root_on_that_host_gains_no_rights() -> Result<()> {
+    if !rustix::process::getuid().is_root() {
+        eprintln!("skipped: other users need root");
+        return Ok(());
+    }
+    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let prepare = "set -e; mkdir team; cd team; mkdir home logs; mkdir -m 1777 tmp
+        mkdir -m 711 searchable; mkdir -m 700 private
+        for file in searchable/public private/file tmp/theirs secret logs/shared; do echo $file > $file; done
+        touch logs/own; chown 1000:100 home logs/own; chown :100 logs/shared
+        chmod 664 logs/shared; chmod 600 secret";
+    cluster.shell("bash", prepare)?.ok()?;
+    let credential = cluster.scratch()?.join("one");
+    let issue = ["issue", "one", "--root=/team", "--uid=1000", "--gid=100"];
+    identity(&cluster, &issue, &credential)?;
+    let mount = RestrictedMount::start(&cluster, &credential)?;
+    let work = std::process::Command::new("setpriv")
+        .args(["--reuid=1000", "--regid=100", "--clear-groups"])
+        .args(["bash", "-c", AS_A_USER])
+        .current_dir(mount.point())
+        .output()?;
+    ensure!(work.status.success(), "{work:?}");
+    ensure!(work.stdout.ends_with(b"own\nshared\nsearchable/public\n"));
+
+    let at = |path| mount.point().join(path);
+    for (what, outcome) in [
+        ("read", fs::read(at("secret")).map(drop)),
+        ("search", fs::read(at("private/file")).map(drop)),
+        ("remove", fs::remove_file(at("secret"))),
+        ("sticky", fs::remove_file(at("tmp/theirs"))),
+        ("create", fs::write(at("home/of-root"), "x")),
+        ("replace", fs::write(at("secret"), "x")),
+    ] {
+        let errno = outcome.err().and_then(|error| error.raw_os_error());
+        ensure!(errno == Some(errno::EACCES), "{what}: {errno:?}");
+    }
+    ensure!(audited(&cluster, "shard")? > 0, "no attempt was logged");
+    Ok(())
+}
+
 /// Runs `eggscli identity ARGS FILE` with the cluster secret.
 fn identity(cluster: &TestCluster, args: &[&str], file: &Path) -> Result<String> {
     let secret = format!(

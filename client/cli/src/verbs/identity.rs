@@ -10,7 +10,7 @@ use eggs_client::{Client, ClientError, FollowLast};
 use eggs_proto::registry::RegistryRequest;
 use eggs_proto::settings::{ClusterSettings, RateLimits, SettingChange};
 use eggs_proto::{
-    AccessRight, ClientIdentity, FileTime, IdentityRoot, InodeId, IssuedIdentity, Refusal,
+    AccessRight, ClientIdentity, Feature, FileTime, IdentityRoot, InodeId, IssuedIdentity, Refusal,
     RenewalRule, Time,
 };
 use eggs_rpc::{ExistingFile, IdentityCredential, read_secret};
@@ -37,6 +37,7 @@ pub(crate) async fn run(
             name,
             roots,
             uids,
+            gids,
             days,
             renewable,
             file,
@@ -56,6 +57,7 @@ pub(crate) async fn run(
                 serial: 0,
                 roots: Vec::new(),
                 uids: uids.clone(),
+                gids: if gids.is_empty() { uids } else { gids }.clone(),
                 renewal: if *renewable {
                     RenewalRule::ByClient
                 } else {
@@ -78,6 +80,9 @@ pub(crate) async fn run(
             identity
                 .check()
                 .map_err(|bad| VerbFailure::usage(bad.to_string()))?;
+            if !uids.is_empty() {
+                super::policy::check_level(client, &Feature::IDENTITY_GROUPS)?;
+            }
             refuse_useless_roots(client, &identity).await?;
             issue(
                 client,
@@ -337,6 +342,7 @@ async fn print(
                     "name": identity.name,
                     "roots": roots,
                     "uids": identity.uids,
+                    "gids": identity.gids,
                     "expires_ms": identity.expires.0,
                     "state": state(known),
                     "limits_per_second": settings.limits_of(&identity.name),
@@ -358,17 +364,12 @@ async fn print(
             let row = |known: &IssuedIdentity| {
                 let identity = &known.identity;
                 let roots: Vec<String> = identity.roots.iter().map(shown).collect();
-                let uids: Vec<String> = identity.uids.iter().map(u32::to_string).collect();
                 let limits = settings.limits_of(&identity.name);
                 vec![
                     identity.name.clone(),
                     state(known).into(),
                     time::show(FileTime::from(identity.expires)),
-                    if uids.is_empty() {
-                        "all".into()
-                    } else {
-                        uids.join(",")
-                    },
+                    users_and_groups(identity),
                     limits
                         .requests
                         .map_or("-".into(), |rate| format!("{rate}/s")),
@@ -386,6 +387,16 @@ async fn print(
     }
     output.finish()?;
     Ok(ExitStatus::Fine)
+}
+
+/// `1000,1001:100`, as `chown` writes a user and a group.
+fn users_and_groups(identity: &ClientIdentity) -> String {
+    let list = |ids: &[u32]| ids.iter().map(u32::to_string).collect::<Vec<_>>().join(",");
+    match (&identity.uids[..], &identity.gids[..]) {
+        ([], _) => "all".into(),
+        (uids, []) => list(uids),
+        (uids, gids) => format!("{}:{}", list(uids), list(gids)),
+    }
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 
-use eggs_client::FollowLast;
-use eggs_proto::{InodeId, Policy, PolicyKind};
+use eggs_client::{Client, FollowLast};
+use eggs_proto::{Feature, InodeId, Policy, PolicyKind};
 use serde_json::{Value, json};
 
 use crate::args::PolicyVerb;
@@ -23,13 +23,13 @@ pub(crate) async fn run(
         PolicyVerb::Set { path, policy } => {
             let policy = policy::policy_of(policy)
                 .map_err(|why| VerbFailure::usage(format!("cannot set this policy: {why}")))?;
-            check_level(context, policy.kind())?;
+            check_kind(context, policy.kind())?;
             let dir = context.directory(&path, "set a policy of").await?;
             let set = context.client.set_policy(dir.inode, policy).await;
             set.map_err(|error| VerbFailure::remote("set a policy of", show(&path), &error))?;
         }
         PolicyVerb::Clear { path, kind } => {
-            check_level(context, kind.into())?;
+            check_kind(context, kind.into())?;
             let dir = context.directory(&path, "clear a policy of").await?;
             let cleared = context.client.clear_policy(dir.inode, kind.into()).await;
             cleared
@@ -40,16 +40,20 @@ pub(crate) async fn run(
 }
 
 /// Says more than the refusal of the shard.
-fn check_level(context: &VerbContext, kind: PolicyKind) -> Result<(), VerbFailure> {
-    match kind.feature() {
-        Some(needed) if !context.client.map().level.permits(&needed) => {
-            Err(VerbFailure::usage(format!(
-                "{} needs feature level {}: finish the upgrade first, see `eggscli upgrade status`",
-                needed.name, needed.since
-            )))
-        }
-        Some(_) | None => Ok(()),
+fn check_kind(context: &VerbContext, kind: PolicyKind) -> Result<(), VerbFailure> {
+    let needed = kind.feature();
+    needed.map_or(Ok(()), |needed| check_level(&context.client, &needed))
+}
+
+/// Refuses a feature that the level of the cluster does not permit, and says what to do.
+pub(super) fn check_level(client: &Client, needed: &Feature) -> Result<(), VerbFailure> {
+    if client.map().level.permits(needed) {
+        return Ok(());
     }
+    Err(VerbFailure::usage(format!(
+        "{} needs feature level {}: finish the upgrade first, see `eggscli upgrade status`",
+        needed.name, needed.since
+    )))
 }
 
 /// A policy with its origin.

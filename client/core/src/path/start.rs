@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::{InodeId, Refusal};
+use eggs_proto::{ClientIdentity, InodeId, Refusal};
 use eggs_rpc::Credentials;
 
 use super::walk::{PathStep, PathWalk};
@@ -77,6 +77,12 @@ impl Client {
             PathStart::Directory(_) => Vec::new(),
             PathStart::Named(roots) => roots.iter().map(|(name, _)| name.clone()).collect(),
         }
+    }
+
+    /// Returns the identity of a restricted client.
+    pub fn identity(&self) -> Option<&ClientIdentity> {
+        let credential = self.inner.config.credentials.identity();
+        credential.map(|credential| &credential.identity)
     }
 
     /// Returns the directory at which paths begin. That is the root of the file system, or the root

@@ -179,6 +179,7 @@ impl FileSystem {
         old: &Attributes,
         what: Intent,
     ) -> FsResult<Option<Arc<SharedFile>>> {
+        self.backend.check_owner(who.uid)?;
         let place = self.names.lock().last_place(old.inode).cloned();
         let place = place.ok_or(Errno::ROFS)?;
         if let Some(known) = self.files.at(&place) {
@@ -302,6 +303,7 @@ impl FileSystem {
         }
         // Few programs look at the result of `close`, so a full directory already refuses this.
         self.backend.check_quota(place.dir).await?;
+        self.backend.check_owner(who.uid)?;
         let new = self.owned(who, place.dir, mode).await?;
         let held = if exclusive {
             self.hold_free_name(&place).await

@@ -7,10 +7,11 @@
 
 mod audit;
 pub mod needs;
+mod permissions;
 #[cfg(test)]
 mod tests;
 mod watch;
 
 pub use audit::AuditLog;
-pub use needs::AccessNeed;
+pub use needs::{AccessNeed, InodeUse};
 pub use watch::AccessWatch;

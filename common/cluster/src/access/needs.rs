@@ -11,23 +11,98 @@ use eggs_proto::shard::{
     SetAttributes, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, ShareExtents,
     UndeleteFile, UnlinkFile,
 };
-use eggs_proto::{AccessRight, Cookie, InodeId, NewAttributes, SpecialKind};
+use eggs_proto::{AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind};
 
 use AccessNeed::{Directory, Inode, Owner, Unrestricted};
 use AccessRight::{Read, Write};
+use eggs_proto::DirectoryUse::{self, Change, List, Search};
 
 /// A right that a request needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessNeed {
-    /// A right in a directory.
+    /// A right in a directory, and the permission to search the directories above it.
     Directory(InodeId, AccessRight),
+    /// The mode of a directory permits this.
+    Mode(InodeId, DirectoryUse),
     /// A right to an inode: to a directory as above, to a file in the directory that holds it. The
     /// cookie opens a file that is being written.
-    Inode(InodeId, AccessRight, Option<Cookie>),
+    Inode(InodeId, InodeUse, Option<Cookie>),
     /// Files may belong to this user.
     Owner(u32),
+    /// A new file may have this group and mode.
+    NewMode(Ownership),
+    /// A file may get this mode.
+    FileMode(u32),
+    /// An inode may get this group.
+    Group(InodeId, u32),
+    /// A new file may take this name, or is the next version of the file that has it.
+    Place(EntryName, Ownership),
+    /// This file may get new content and ownership.
+    Rewrite(InodeId, Ownership),
+    /// The sticky bit does not protect this name.
+    Displace(EntryName),
+    /// The sticky bit of a directory does not protect this old version.
+    Restore(InodeId, InodeId),
     /// Restricted clients have no right to this.
     Unrestricted,
+}
+
+/// What a request does with an inode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InodeUse {
+    /// It reads attributes.
+    Attributes,
+    /// It reads the content, or the value of an extended attribute.
+    Content,
+    /// It changes attributes.
+    Change,
+}
+
+impl InodeUse {
+    /// The right that the directory of the inode has to give.
+    pub const fn right(self) -> AccessRight {
+        match self {
+            Self::Attributes | Self::Content => Read,
+            Self::Change => Write,
+        }
+    }
+}
+
+/// The needs of a request that uses a directory.
+fn inside(dir: InodeId, used: DirectoryUse) -> Vec<AccessNeed> {
+    let right = if used == Change { Write } else { Read };
+    vec![Directory(dir, right), AccessNeed::Mode(dir, used)]
+}
+
+/// The needs of a request that may remove or replace these names.
+fn displacing<'a>(dir: InodeId, names: impl IntoIterator<Item = &'a Name>) -> Vec<AccessNeed> {
+    let mut needs = inside(dir, Change);
+    let names = names.into_iter().cloned();
+    needs.extend(names.map(|name| AccessNeed::Displace(EntryName { dir, name })));
+    needs
+}
+
+/// The needs of a request that begins a file without a name.
+fn begins_file(dir: InodeId) -> Vec<AccessNeed> {
+    vec![Directory(dir, Write), AccessNeed::Mode(dir, Search)]
+}
+
+/// The needs of a request that shows new content. `place` says where.
+fn publishes(
+    dir: InodeId,
+    attributes: &NewAttributes,
+    place: impl FnOnce(Ownership) -> AccessNeed,
+) -> Vec<AccessNeed> {
+    let new = attributes.into();
+    [begins_file(dir), vec![AccessNeed::NewMode(new), place(new)]].concat()
+}
+
+/// The same for a name.
+fn publishes_at(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
+    let name = name.clone();
+    publishes(dir, attributes, |new| {
+        AccessNeed::Place(EntryName { dir, name }, new)
+    })
 }
 
 /// What a request to a shard needs.
@@ -35,31 +110,28 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
     match request {
         ShardRequest::Query(query)
         | ShardRequest::QueryAny(query)
-        | ShardRequest::QueryPlaced { query, .. } => vec![of_query(query)],
+        | ShardRequest::QueryPlaced { query, .. } => of_query(query),
         ShardRequest::Change { change, .. } | ShardRequest::ChangePlaced { change, .. } => {
             of_change(change)
         }
-        ShardRequest::Lease(LeaseRequest { dir, .. }) => vec![Directory(*dir, Read)],
-        ShardRequest::HoldName(HoldRequest { dir, .. }) => vec![Directory(*dir, Write)],
+        ShardRequest::Lease(LeaseRequest { dir, .. }) => inside(*dir, List),
+        ShardRequest::HoldName(HoldRequest { dir, .. }) => inside(*dir, Change),
         ShardRequest::ChangeFor { .. } => vec![Unrestricted],
     }
 }
 
-fn of_query(query: &Q) -> AccessNeed {
+fn of_query(query: &Q) -> Vec<AccessNeed> {
     match query {
-        // A walk leads only downwards.
-        Q::Lookup { dir, .. }
-        | Q::List { dir, .. }
-        | Q::Walk { dir, .. }
-        | Q::Directory { dir }
-        | Q::DirectoryAtLevel { dir, .. }
-        | Q::Snapshots { dir, .. }
-        | Q::Tree { dir } => Directory(*dir, Read),
-        Q::Stat { inode }
-        | Q::ReadLink { inode }
-        | Q::GetXattr { inode, .. }
-        | Q::ListXattrs { inode } => Inode(*inode, Read, None),
-        Q::Extents { file, cookie, .. } => Inode(*file, Read, *cookie),
+        // A walk leads only downwards. The shard ends it where a mode could forbid it.
+        Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::Tree { dir } => inside(*dir, Search),
+        Q::List { dir, .. } | Q::Snapshots { dir, .. } => inside(*dir, List),
+        Q::Directory { dir } | Q::DirectoryAtLevel { dir, .. } => vec![Directory(*dir, Read)],
+        // The shard leaves out values of extended attributes that the client may not read.
+        Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
+            vec![Inode(*inode, InodeUse::Attributes, None)]
+        }
+        Q::GetXattr { inode, .. } => vec![Inode(*inode, InodeUse::Content, None)],
+        Q::Extents { file, cookie, .. } => vec![Inode(*file, InodeUse::Content, *cookie)],
         // They concern the whole shard.
         Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
@@ -68,54 +140,76 @@ fn of_query(query: &Q) -> AccessNeed {
         | Q::FilesOnService { .. }
         | Q::Usage
         | Q::Audit { .. }
-        | Q::AuditTrees { .. } => Unrestricted,
+        | Q::AuditTrees { .. } => vec![Unrestricted],
     }
 }
 
 fn of_change(change: &C) -> Vec<AccessNeed> {
-    let new = |dir: &InodeId, attributes: &NewAttributes| {
-        vec![Directory(*dir, Write), Owner(attributes.uid)]
-    };
     match change {
         C::CreateTransient(CreateTransient {
             dir, attributes, ..
         })
         | C::CreateWithExtent(CreateWithExtent {
             dir, attributes, ..
-        })
-        | C::CreateFile(CreateFile {
-            dir, attributes, ..
-        }) => new(dir, attributes),
+        }) => [begins_file(*dir), vec![Owner(attributes.uid)]].concat(),
+        C::CreateFile(CreateFile {
+            dir,
+            name,
+            attributes,
+            ..
+        }) => publishes_at(*dir, name, attributes),
         C::Symlink(CreateSymlink {
             dir, attributes, ..
         }) => match SpecialKind::of_mode(attributes.mode) {
-            None | Some(SpecialKind::Fifo | SpecialKind::Socket) => new(dir, attributes),
+            None | Some(SpecialKind::Fifo | SpecialKind::Socket) => {
+                [inside(*dir, Change), vec![Owner(attributes.uid)]].concat()
+            }
             // A device gives its owner a way around the permissions of another host.
             Some(SpecialKind::CharacterDevice | SpecialKind::BlockDevice) => vec![Unrestricted],
         },
         C::Publish(Publish {
             target, attributes, ..
         }) => match target {
-            PublishTarget::Name { dir, .. }
-            | PublishTarget::Version { dir, .. }
-            | PublishTarget::Content { dir, .. } => new(dir, attributes),
+            PublishTarget::Name { dir, name, .. } | PublishTarget::Version { dir, name, .. } => {
+                publishes_at(*dir, name, attributes)
+            }
+            PublishTarget::Content { dir, of, .. } => {
+                publishes(*dir, attributes, |new| AccessNeed::Rewrite(*of, new))
+            }
         },
-        C::Reserve(ReserveFiles { dir, .. })
-        | C::ReserveName(ReserveName { dir, .. })
-        | C::Unlink(UnlinkFile { dir, .. })
-        | C::AddName(AddName { dir, .. })
-        | C::Rename(RenameDentry { dir, .. })
-        | C::Undelete(UndeleteFile { dir, .. }) => vec![Directory(*dir, Write)],
+        C::Reserve(ReserveFiles { dir, .. }) => begins_file(*dir),
+        C::ReserveName(ReserveName { dir, .. }) => inside(*dir, Change),
+        C::Unlink(UnlinkFile { dir, name, .. }) | C::AddName(AddName { dir, name, .. }) => {
+            displacing(*dir, [name])
+        }
+        C::Undelete(UndeleteFile {
+            dir, name, inode, ..
+        }) => [
+            displacing(*dir, [name]),
+            vec![AccessNeed::Restore(*dir, *inode)],
+        ]
+        .concat(),
+        C::Rename(RenameDentry {
+            dir,
+            source,
+            target,
+            ..
+        }) => displacing(*dir, [source, target]),
         C::SetAttributes(SetAttributes { inode, change }) => {
-            let owner = change.uid.map(Owner);
-            let inode = Inode(*inode, Write, None);
-            std::iter::once(inode).chain(owner).collect()
+            let file_mode = change.mode.filter(|_| !inode.is_directory());
+            let needs = [
+                Some(Inode(*inode, InodeUse::Change, None)),
+                change.uid.map(Owner),
+                change.gid.map(|gid| AccessNeed::Group(*inode, gid)),
+                file_mode.map(AccessNeed::FileMode),
+            ];
+            needs.into_iter().flatten().collect()
         }
         C::SetXattr(SetXattr { inode, .. }) | C::RemoveXattr(RemoveXattr { inode, .. }) => {
-            vec![Inode(*inode, Write, None)]
+            vec![Inode(*inode, InodeUse::Change, None)]
         }
         // The other file becomes readable.
-        C::ShareExtents(ShareExtents { from, .. }) => vec![Inode(*from, Read, None)],
+        C::ShareExtents(ShareExtents { from, .. }) => vec![Inode(*from, InodeUse::Content, None)],
         // The shard compares the cookie, which only the writer of the file knows.
         C::AddInline(_)
         | C::AddHole(_)
@@ -167,17 +261,27 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
             }
         };
     };
-    let changed = |entry: &EntryName| Directory(entry.dir, Write);
+    let displaced = |entry: &EntryName| displacing(entry.dir, [&entry.name]);
     match operation {
         CdcOperation::MakeDirectory { entry, attributes } => {
-            vec![changed(entry), Owner(attributes.uid)]
+            [inside(entry.dir, Change), vec![Owner(attributes.uid)]].concat()
         }
-        CdcOperation::RemoveDirectory { entry } | CdcOperation::UndeleteDirectory { entry, .. } => {
-            vec![changed(entry)]
+        CdcOperation::UndeleteDirectory { entry, inode, .. } => [
+            inside(entry.dir, Change),
+            vec![AccessNeed::Restore(entry.dir, *inode)],
+        ]
+        .concat(),
+        CdcOperation::RemoveDirectory { entry } => displaced(entry),
+        CdcOperation::Rename { source, target, .. } => {
+            [displaced(source), displaced(target)].concat()
         }
         // A second name gives the same rights to the file as the first one.
-        CdcOperation::Rename { source, target, .. } | CdcOperation::Link { source, target, .. } => {
-            vec![changed(source), changed(target)]
+        CdcOperation::Link { source, target, .. } => {
+            let first = vec![
+                Directory(source.dir, Write),
+                AccessNeed::Mode(source.dir, Search),
+            ];
+            [first, inside(target.dir, Change)].concat()
         }
     }
 }

@@ -13,13 +13,14 @@ use eggs_proto::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::permissions::PermissionCheck;
 use super::{AccessNeed, AuditLog};
 use crate::parents::ParentView;
 use crate::{ClusterClient, Deadline, ExpiringMap, GroupError};
 
 /// Older knowledge does not count. A directory that leaves the roots of an identity is inaccessible
 /// after this time.
-const STALE: Duration = Duration::from_secs(5);
+pub(super) const STALE: Duration = Duration::from_secs(5);
 /// A directory that moves below an audited one is audited after this time.
 const AUDIT_STALE: Duration = Duration::from_secs(1);
 /// A change waits so long for the shards that know whether it is audited.
@@ -86,22 +87,31 @@ impl AccessWatch {
         need: AccessNeed,
         deadline: Deadline,
     ) -> CallResult<()> {
+        let modes = PermissionCheck {
+            watch: self,
+            identity,
+            deadline,
+        };
+        let outside = |inode| Err(denied(identity, AccessProblem::Outside, Some(inode)));
         match need {
             AccessNeed::Directory(dir, right) => {
-                let permitted = self
-                    .is_below(dir, |at| identity.grants(at, right), STALE, deadline)
-                    .await;
-                if permitted.map_err(unknown)? {
-                    Ok(())
-                } else {
-                    Err(denied(identity, AccessProblem::Outside, Some(dir)))
+                let is_root = |at| identity.grants(at, right);
+                let is_below = self.is_below(dir, is_root, STALE, deadline).await;
+                if !is_below.map_err(unknown)? {
+                    return outside(dir);
                 }
+                modes.reach(dir, is_root).await
             }
-            AccessNeed::Owner(uid) if identity.may_own(uid) => Ok(()),
-            AccessNeed::Owner(uid) => Err(denied(identity, AccessProblem::User(uid), None)),
-            AccessNeed::Inode(inode, ..) => {
-                Err(denied(identity, AccessProblem::Outside, Some(inode)))
-            }
+            AccessNeed::Mode(dir, used) => modes.use_directory(dir, used).await,
+            AccessNeed::Owner(uid) => modes.own(uid),
+            AccessNeed::NewMode(new) => modes.create_with(new),
+            AccessNeed::FileMode(mode) => modes.change_mode(mode),
+            AccessNeed::Group(inode, gid) => modes.change_group(inode, gid).await,
+            AccessNeed::Place(entry, new) => modes.place(&entry, new).await,
+            AccessNeed::Rewrite(file, new) => modes.rewrite(file, new).await,
+            AccessNeed::Displace(entry) => modes.displace(&entry).await,
+            AccessNeed::Restore(dir, inode) => modes.restore(dir, inode).await,
+            AccessNeed::Inode(inode, ..) => outside(inode),
             AccessNeed::Unrestricted => Err(denied(identity, AccessProblem::Request, None)),
         }
     }
@@ -130,10 +140,21 @@ impl AccessWatch {
         stale: Duration,
         deadline: Deadline,
     ) -> Result<bool, GroupError> {
+        let judge = |view: &_, since| is_below(view, dir, since, &is_root);
+        self.learn(judge, stale, deadline).await
+    }
+
+    /// Asks shards until `judge` knows enough. It uses no knowledge that is older than `stale`.
+    pub(super) async fn learn<T>(
+        &self,
+        judge: impl Fn(&ParentView, Duration) -> Result<T, ShardQuery>,
+        stale: Duration,
+        deadline: Deadline,
+    ) -> Result<T, GroupError> {
         let since = self.now().saturating_sub(stale);
         loop {
-            let below = is_below(&self.parents.lock(), dir, since, &is_root);
-            let query = match below {
+            let judged = judge(&self.parents.lock(), since);
+            let query = match judged {
                 Ok(verdict) => return Ok(verdict),
                 Err(query) => query,
             };
@@ -214,7 +235,7 @@ impl AccessWatch {
         Ok(found)
     }
 
-    async fn ask(
+    pub(super) async fn ask(
         &self,
         query: &ShardQuery,
         deadline: Deadline,
@@ -244,6 +265,6 @@ pub(crate) fn denied(
 }
 
 /// Another shard does not answer. The client may try again.
-fn unknown(error: GroupError) -> CallError {
+pub(super) fn unknown(error: GroupError) -> CallError {
     CallError::Unavailable(format!("cannot check the rights of the client: {error}"))
 }

@@ -396,6 +396,7 @@ fn identity() -> ClientIdentity {
             right: AccessRight::Write,
         }],
         uids: vec![1000],
+        gids: Vec::new(),
         renewal: RenewalRule::ByOperator,
         expires: Time(2),
     }

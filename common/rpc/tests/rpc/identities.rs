@@ -22,6 +22,7 @@ fn identity() -> ClientIdentity {
             right: AccessRight::Read,
         }],
         uids: Vec::new(),
+        gids: Vec::new(),
         renewal: RenewalRule::ByOperator,
         expires: Time(u64::MAX),
     }

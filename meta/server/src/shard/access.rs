@@ -2,16 +2,18 @@
 //! else with them.
 
 use eggs_cluster::Deadline;
-use eggs_cluster::access::{AccessNeed, needs};
+use eggs_cluster::access::{AccessNeed, InodeUse, needs};
 use eggs_host::not_read;
-use eggs_proto::shard::{DirectoryInfo, FilePlace, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{
+    DirectoryInfo, FilePlace, ShardCall, ShardQuery, ShardReply, ShardRequest,
+};
 use eggs_proto::{
-    AccessRight, CallError, CallResult, ClientIdentity, Cookie, GroupId, InodeId, Refusal, ShardId,
-    decode_request,
+    AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, DirectoryUse,
+    GroupId, InodeId, Ownership, Refusal, ShardId, decode_request,
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::Peer;
-use eggs_shard::InodeHolder;
+use eggs_shard::{HeldInode, InodeHolder};
 
 use super::service::{RequestContext, ShardService};
 use crate::errors;
@@ -36,6 +38,13 @@ impl ShardService {
         let deadline = Deadline::at(caller.deadline);
         let permitted = self.permit(node, identity, &call, caller, deadline).await;
         if let Err(error) = permitted {
+            // Clients also ask for leases of directories that they may only search.
+            if let (ShardRequest::Lease(_), CallError::Refused(Refusal::Denied(denial))) =
+                (&call.request, &error)
+                && matches!(denial.problem, AccessProblem::User(_))
+            {
+                return Ok(ShardReply::Leased(None));
+            }
             if let CallError::Refused(denial @ Refusal::Denied(_)) = &error {
                 let kind = call.request.kind();
                 self.access.audit.denied(peer, kind, denial);
@@ -49,6 +58,16 @@ impl ShardService {
             ShardReply::Directory(info) => {
                 let info = self.as_root(identity, info, deadline).await?;
                 Ok(ShardReply::Directory(info))
+            }
+            // The next request of the client shows whether it may search the next directory.
+            ShardReply::Walked { mut dentries, .. } if identity.obeys_modes() => {
+                dentries.truncate(1);
+                let refusal = None;
+                Ok(ShardReply::Walked { dentries, refusal })
+            }
+            ShardReply::Xattrs(mut all) if self.hides_values(node, identity, &call)? => {
+                all.iter_mut().for_each(|xattr| xattr.value.clear());
+                Ok(ShardReply::Xattrs(all))
             }
             reply => Ok(reply),
         }
@@ -85,17 +104,15 @@ impl ShardService {
         };
         for need in needs::of_shard(&call.request) {
             match need {
-                AccessNeed::Inode(inode, right, cookie) => {
+                AccessNeed::Inode(inode, used, cookie) => {
                     group
                         .ready_to_read(caller.deadline)
                         .await
                         .map_err(not_read)?;
-                    self.permit_inode(&group, call.shard, &claim, (inode, right, cookie))
+                    self.permit_inode(&group, call.shard, &claim, (inode, used, cookie))
                         .await?;
                 }
-                AccessNeed::Directory(..) | AccessNeed::Owner(_) | AccessNeed::Unrestricted => {
-                    self.access.check(identity, need, deadline).await?;
-                }
+                elsewhere => self.access.check(identity, elsewhere, deadline).await?,
             }
         }
         Ok(())
@@ -107,7 +124,7 @@ impl ShardService {
         group: &Group,
         shard: ShardId,
         claim: &FileClaim<'_>,
-        (inode, right, cookie): (InodeId, AccessRight, Option<Cookie>),
+        (inode, used, cookie): (InodeId, InodeUse, Option<Cookie>),
     ) -> CallResult<()> {
         let FileClaim {
             identity,
@@ -118,37 +135,82 @@ impl ShardService {
             Some(FilePlace::Writer(cookie)) => Some(*cookie),
             Some(FilePlace::Name(_)) | None => None,
         });
-        let found = group
-            .read_local(|store| eggs_shard::inode_holder(shard, store, inode, cookie))
-            .map_err(|fault| self.fault.report(&fault))?;
-        let needs_dir = |dir| AccessNeed::Directory(dir, right);
+        let mut found = self.held_inode(group, shard, (inode, cookie))?;
+        let right = used.right();
+        let reach = async |dir| {
+            let need = AccessNeed::Directory(dir, right);
+            self.access.check(identity, need, deadline).await?;
+            if dir == inode {
+                return Ok(());
+            }
+            let need = AccessNeed::Mode(dir, DirectoryUse::Search);
+            self.access.check(identity, need, deadline).await
+        };
         match (found.holder, place) {
             (InodeHolder::Writer, _) => return Ok(()),
-            (InodeHolder::Directory(dir), _) => {
-                self.access
-                    .check(identity, needs_dir(dir), deadline)
-                    .await?;
-            }
+            (InodeHolder::Directory(dir), _) => reach(dir).await?,
             (InodeHolder::Unknown, Some(FilePlace::Name(entry))) => {
-                let need = needs_dir(entry.dir);
-                self.access.check(identity, need, deadline).await?;
+                reach(entry.dir).await?;
                 let wanted = (inode, right);
                 if !self.access.holds(entry, wanted, deadline).await? {
                     return Err(Refusal::NotFound.into()); // the name was removed or replaced
                 }
+                // The file may have been published only now.
+                found = self.held_inode(group, shard, (inode, None))?;
             }
             (InodeHolder::Unknown, Some(FilePlace::Writer(_)) | None) => {
-                let need = AccessNeed::Inode(inode, right, None);
+                let need = AccessNeed::Inode(inode, used, None);
                 return self.access.check(identity, need, deadline).await;
             }
         }
-        match found.uid {
-            Some(uid) if right == AccessRight::Write => {
+        let needs_owner = |ownership: &Ownership| match used {
+            InodeUse::Attributes => false,
+            InodeUse::Content => identity.obeys_modes() && !ownership.is_readable_by(identity),
+            InodeUse::Change => true,
+        };
+        match found.ownership.filter(needs_owner) {
+            Some(Ownership { uid, .. }) => {
                 let need = AccessNeed::Owner(uid);
                 self.access.check(identity, need, deadline).await
             }
-            Some(_) | None => Ok(()),
+            None => Ok(()),
         }
+    }
+
+    fn held_inode(
+        &self,
+        group: &Group,
+        shard: ShardId,
+        (inode, cookie): (InodeId, Option<Cookie>),
+    ) -> CallResult<HeldInode> {
+        group
+            .read_local(|store| eggs_shard::inode_holder(shard, store, inode, cookie))
+            .map_err(|fault| self.fault.report(&fault))
+    }
+
+    /// Returns true if the request lists the extended attributes of an inode that the identity may
+    /// not read.
+    fn hides_values(
+        &self,
+        node: &Node,
+        identity: &ClientIdentity,
+        call: &ShardCall,
+    ) -> CallResult<bool> {
+        let (ShardRequest::Query(ShardQuery::ListXattrs { inode })
+        | ShardRequest::QueryAny(ShardQuery::ListXattrs { inode })
+        | ShardRequest::QueryPlaced {
+            query: ShardQuery::ListXattrs { inode },
+            ..
+        }) = &call.request
+        else {
+            return Ok(false);
+        };
+        let group = node.group(GroupId::of_shard(call.shard));
+        let group = group.ok_or(CallError::NotHosted)?;
+        let found = self
+            .held_inode(&group, call.shard, (*inode, None))?
+            .ownership;
+        Ok(identity.obeys_modes() && !found.is_some_and(|own| own.is_readable_by(identity)))
     }
 
     /// Shows a root of an identity as a root: it is its own parent, and has all policies that it

@@ -34,6 +34,7 @@ pub fn identity(roots: &[(InodeId, AccessRight)], uids: &[u32]) -> ClientIdentit
         serial: 7,
         roots: roots.iter().map(root).collect(),
         uids: uids.to_vec(),
+        gids: Vec::new(),
         renewal: RenewalRule::ByOperator,
         expires: FAR,
     }
@@ -43,7 +44,7 @@ pub async fn create(c: &mut Cluster, dir: InodeId, name: &str) -> Result<InodeId
     create_as(c, dir, name, ATTRIBUTES).await
 }
 
-async fn create_as(
+pub async fn create_as(
     c: &mut Cluster,
     dir: InodeId,
     name: &str,

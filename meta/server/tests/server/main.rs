@@ -7,6 +7,7 @@ mod cluster;
 mod coordinator;
 mod identities;
 mod lost_access;
+mod permissions;
 mod quotas;
 mod shards;
 mod trees;

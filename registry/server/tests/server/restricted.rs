@@ -36,6 +36,7 @@ fn identity(renewal: RenewalRule) -> ClientIdentity {
             right: AccessRight::Write,
         }],
         uids: Vec::new(),
+        gids: Vec::new(),
         renewal,
         expires: Time(u64::MAX / 2),
     }

@@ -20,6 +20,7 @@ fn issue(registry: &mut Registry, name: &str, days: u64) -> RegistryOutcome {
             right: AccessRight::Read,
         }],
         uids: Vec::new(),
+        gids: Vec::new(),
         renewal: RenewalRule::ByOperator,
         expires,
     };
