@@ -7,7 +7,8 @@ mod tests;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use clap::{Parser, Subcommand};
+use clap::parser::ValueSource;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use eggs_client::ReadFrom;
 use eggs_proto::{BlockServiceId, InodeKind, NodeId, ServiceState};
 use glob::Pattern;
@@ -16,6 +17,7 @@ use crate::format::disk::{parse_service, parse_state};
 use crate::format::policy::{ExtentRows, PolicyName, parse_age, parse_keep, parse_rows};
 use crate::format::size::{parse_count, parse_size};
 use crate::format::time::{PointInTime, parse_when};
+use crate::host_cluster::CLUSTER_FILE;
 use crate::meta::MetaVerb;
 pub use settings::{AuditVerb, GcVerb, LimitArguments};
 
@@ -28,7 +30,8 @@ pub use settings::{AuditVerb, GcVerb, LimitArguments};
 #[derive(Debug, Parser)]
 #[command(name = "eggscli", version, max_term_width = 100)]
 pub struct Args {
-    /// Registry addresses, separated by commas; the others are learned from the cluster.
+    /// Registry addresses, separated by commas; the others are learned from the cluster. Without
+    /// it, those of /etc/eggsfs/cluster.conf, with its secret, if that file exists.
     #[arg(
         long,
         env = "EGGS_REGISTRY",
@@ -68,6 +71,19 @@ pub struct Args {
 }
 
 impl Args {
+    /// Reads the command line, the environment and the host's `cluster.conf`. Exits after wrong
+    /// usage.
+    pub fn of_this_process() -> Self {
+        let matches = Self::command().get_matches();
+        let mut args = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        if matches.value_source("registry") == Some(ValueSource::DefaultValue)
+            && let Ok(text) = std::fs::read_to_string(CLUSTER_FILE)
+        {
+            args.use_host_cluster(&text);
+        }
+        args
+    }
+
     /// The cluster secret, for what only servers may do: it gives all rights of a server.
     pub(crate) fn cluster_secret_file(&self) -> Option<&Path> {
         if let CliVerb::Fsck {
@@ -199,6 +215,10 @@ pub enum CliVerb {
         /// snapshot policy keeps it for a while.
         #[arg(long, requires = "recursive")]
         delete: bool,
+        /// Upload a file of twice this size in hidden parts, so that the same command continues
+        /// after an interruption; 0 for never [default: 1000M].
+        #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+        part_size: Option<u64>,
         /// The local file; `-` for the standard input.
         local: PathBuf,
         /// The new path; a directory, or a path that ends with `/`, to put it there under its own

@@ -16,6 +16,8 @@ pub(crate) struct VerbContext {
     pub(crate) format: OutputFormat,
     /// Longest move of one group.
     pub(crate) patience: Duration,
+    /// Least size of the parts of a large upload, in bytes.
+    pub(crate) part_bytes: u64,
     /// The cluster's name, if we know its secret.
     pub(crate) cluster: Option<u64>,
 }

@@ -11,6 +11,7 @@ pub mod args;
 mod context;
 mod failure;
 mod format;
+mod host_cluster;
 mod known_registry;
 mod meta;
 mod output;
@@ -18,6 +19,7 @@ mod partial_file;
 mod progress;
 mod request_trace;
 mod tree_copy;
+mod upload_parts;
 mod verbs;
 
 use std::process::ExitCode;
@@ -26,7 +28,7 @@ pub use failure::{ExitStatus, VerbFailure};
 
 /// Runs one command line.
 pub async fn run(args: args::Args) -> ExitCode {
-    let code = match verbs::run(args).await {
+    let code = match Box::pin(verbs::run(args)).await {
         Ok(exit) => exit,
         Err(VerbFailure::BrokenPipe) => ExitStatus::Fine, // the reader has seen enough
         Err(VerbFailure::Said { exit, sentence }) => {

@@ -2,13 +2,11 @@
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
-
 // Released programs must not contain planted bugs.
 const _: () = assert!(!eggs_client::BUGS);
 
 fn main() -> ExitCode {
-    let args = eggs_cli::args::Args::parse();
+    let args = eggs_cli::args::Args::of_this_process();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();

@@ -37,7 +37,7 @@ pub(crate) fn partial_name(name: &[u8]) -> String {
 }
 
 /// Returns true for what [`partial_name`] returns.
-fn is_partial_name(name: &[u8]) -> bool {
+pub(crate) fn is_partial_name(name: &[u8]) -> bool {
     name.strip_prefix(PREFIX.as_bytes())
         .is_some_and(|hash| hash.len() == 16)
 }

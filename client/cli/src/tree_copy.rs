@@ -81,6 +81,11 @@ impl TreeCopy {
         self.extra == ExtraEntries::Remove
     }
 
+    /// Returns true if something was not copied.
+    pub(crate) fn has_failures(&self) -> bool {
+        self.failed.load(Ordering::Relaxed) > 0
+    }
+
     /// Counts the removal of an extra entry, or its error.
     pub(crate) fn count_removed(
         &self,

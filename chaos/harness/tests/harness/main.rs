@@ -40,3 +40,4 @@ mod tenants;
 mod tour;
 mod traces;
 mod upgrade;
+mod uploads;

@@ -12,7 +12,7 @@ use expect_test::expect_file;
 const HEAD: &str = "# Alerts
 
 The Debian package `eggsfs-server` brings [rules for Prometheus](monitor.md). This page has one section for each alert.
-Commands that begin with `eggscli` work on any server after `set -a; . /etc/eggsfs/cluster.conf; set +a`.
+Commands that begin with `eggscli` work on any server, as root.
 
 Generated from `packages/monitoring/rules.yml`. `make reference` writes it anew.
 ";

@@ -83,6 +83,13 @@ async fn run_connected(
     } else {
         Duration::ZERO
     };
+    let part_bytes = match args.verb {
+        CliVerb::Put {
+            part_size: Some(bytes),
+            ..
+        } => bytes,
+        _ => crate::upload_parts::PART_BYTES,
+    };
     if let CliVerb::Identity(verb) = &args.verb {
         return identity::run(&client, format, verb).await;
     }
@@ -91,6 +98,7 @@ async fn run_connected(
         client,
         format,
         patience,
+        part_bytes,
     };
     let done = act(context, args.verb).await;
     if let Some(cache) = context.client.cache() {
@@ -116,6 +124,7 @@ async fn act(context: &VerbContext, verb: CliVerb) -> Result<ExitStatus, VerbFai
             delete,
             local,
             path,
+            ..
         } => put_tree::run(context, &local, &path, delete.into()).await,
         CliVerb::Put { local, path, .. } | CliVerb::CopyInto { path, local } => {
             put::run(context, &local, &path).await

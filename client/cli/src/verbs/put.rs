@@ -1,15 +1,18 @@
 //! `put`: copies a local file into the cluster. It appears atomically.
 
 use std::ffi::OsStr;
-use std::io::Read as _;
+use std::fs::Metadata;
+use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::os::fd::AsFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
 
-use eggs_client::{Client, FileWriter, FollowLast, Linked, NewEntry};
+use eggs_client::{ClientError, FileWriter, FollowLast, NewEntry};
 use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, FileTime, InodeId, Name, NewAttributes};
+use eggs_proto::{AttributeChange, FileTime, InodeId, Name, NewAttributes, Refusal};
 use serde_json::json;
 
 use crate::context::{VerbContext, attributes, copied_mode, show};
@@ -17,11 +20,14 @@ use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput};
 use crate::progress::copy_bar;
 use crate::tree_copy::TreeCopy;
+use crate::upload_parts::UploadParts;
 
 /// Bytes per read from the local file.
 const READ_BYTES: u64 = 1 << 20;
 /// Files of `/proc` have no size, and others may grow.
 const READ_BYTES_MIN: u64 = 32 << 10;
+/// How long a quota may still count a removed file.
+const QUOTA_DELAY: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(
     context: &VerbContext,
@@ -30,18 +36,22 @@ pub(crate) async fn run(
 ) -> Result<ExitStatus, VerbFailure> {
     let place = destination(context, path, local.file_name()).await?;
     let source = CopySource::open(local).await?;
-    let progress = copy_bar(local.display().to_string(), source.size);
+    let progress = copy_bar(local.display().to_string(), source.size());
     let target = CopyTarget {
         dir: place.dir,
         name: &place.name,
         shown: show(path),
     };
     let add = |bytes| progress.inc(bytes);
-    let (linked, size) = copy_file(&context.client, (source, local), &target, add).await?;
+    let copied = copy_file(context, (source, local), &target, add).await?;
     drop(progress);
     if context.format == OutputFormat::Json {
         let mut output = VerbOutput::new();
-        output.json(&json!({ "inode": linked.inode.to_string(), "size": size }))?;
+        output.json(&json!({
+            "inode": copied.inode.to_string(),
+            "size": copied.size,
+            "continued_bytes": copied.continued,
+        }))?;
         output.finish()?;
     }
     Ok(ExitStatus::Fine)
@@ -55,34 +65,42 @@ pub(crate) struct CopyTarget<'a> {
     pub(crate) shown: String,
 }
 
+/// A finished copy.
+pub(crate) struct CopiedFile {
+    inode: InodeId,
+    pub(crate) size: u64,
+    /// Bytes that an earlier run has sent.
+    pub(crate) continued: u64,
+}
+
 /// Copies a local file into the cluster, where it appears atomically. Calls `add` with the number
-/// of written bytes. Returns the inode and the size.
+/// of bytes that it has written or found.
 pub(crate) async fn copy_file(
-    client: &Client,
+    context: &VerbContext,
     (source, local): (CopySource, &Path),
     target: &CopyTarget<'_>,
     add: impl FnMut(u64),
-) -> Result<(Linked, u64), VerbFailure> {
-    let note = target.name.to_string();
-    let mut writer = client.create(target.dir, source.attributes, &note);
-    let copied = copy(source, local, target, &mut writer, add).await;
-    let linked = match copied {
-        Ok(()) => {
-            let change = AttributeChange::default();
-            let linked = writer.link(target.name, Replace::Files, change).await;
-            linked.map_err(|error| VerbFailure::remote("write", &target.shown, &error))
-        }
-        Err(failure) => Err(failure),
+) -> Result<CopiedFile, VerbFailure> {
+    let (client, place) = (&context.client, (target.dir, target.name));
+    let parts = match &source.metadata {
+        Some(metadata) => UploadParts::plan(client, place, metadata, context.part_bytes).await,
+        None => None,
     };
-    let size = writer.len();
-    match linked {
-        Ok(linked) => Ok((linked, size)),
-        Err(failure) => {
-            // The first error matters. The transient file expires by itself.
-            let _ = writer.scrap().await;
-            Err(failure)
-        }
+    let mut writer = client.create(target.dir, source.attributes, &target.name.to_string());
+    let mut upload = FileUpload {
+        source,
+        local,
+        target,
+        add,
+    };
+    let copied = upload.run(&mut writer, parts.as_ref()).await;
+    match (&copied, parts) {
+        (Ok(_), Some(parts)) => parts.remove().await,
+        (Ok(_), None) => {}
+        // The first error matters. The transient file expires by itself.
+        (Err(_), _) => drop(writer.scrap().await),
     }
+    copied
 }
 
 /// Resolves a target: `path` itself, or `name` below it if it is a directory.
@@ -112,7 +130,7 @@ pub(crate) async fn destination(
                 .await
                 .map_err(failed)?;
             if new.must_be_directory {
-                let not_found = eggs_proto::Refusal::NotFound.into();
+                let not_found = Refusal::NotFound.into();
                 return Err(VerbFailure::remote("write into", show(path), &not_found));
             }
             return Ok(new);
@@ -149,7 +167,7 @@ pub(crate) async fn directory(
     let failed = |error| VerbFailure::remote("write into", show(path), &error);
     match context.client.resolve(&wanted, FollowLast::Yes).await {
         Ok(found) if found.inode.is_directory() => Ok(found.inode),
-        Ok(_) => Err(failed(eggs_proto::Refusal::NotDirectory.into())),
+        Ok(_) => Err(failed(Refusal::NotDirectory.into())),
         Err(error) if error.is_not_found() => {
             let place = context.client.parent_of(&wanted).await.map_err(failed)?;
             let made = context.client.make_directory(place.dir, &place.name, new);
@@ -163,9 +181,10 @@ pub(crate) async fn directory(
 
 /// A local file that is copied.
 pub(crate) struct CopySource {
-    stream: std::fs::File,
+    stream: Arc<std::fs::File>,
     attributes: NewAttributes,
-    size: Option<u64>,
+    /// `None` unless it is a regular file.
+    metadata: Option<Metadata>,
 }
 
 impl CopySource {
@@ -175,9 +194,9 @@ impl CopySource {
             let input =
                 input.map_err(|error| VerbFailure::local("read", "standard input", &error))?;
             return Ok(Self {
-                stream: input.into(),
+                stream: Arc::new(input.into()),
                 attributes: attributes(0o666),
-                size: None,
+                metadata: None,
             });
         }
         let failed = |error: std::io::Error| VerbFailure::local("read", local.display(), &error);
@@ -194,38 +213,113 @@ impl CopySource {
             ..attributes(0)
         };
         Ok(Self {
-            stream: file.into_std().await,
+            stream: Arc::new(file.into_std().await),
             attributes,
-            size: metadata.is_file().then_some(metadata.len()),
+            metadata: metadata.is_file().then_some(metadata),
         })
+    }
+
+    fn size(&self) -> Option<u64> {
+        self.metadata.as_ref().map(Metadata::len)
     }
 }
 
-async fn copy(
-    mut source: CopySource,
-    local: &Path,
-    target: &CopyTarget<'_>,
-    writer: &mut FileWriter,
-    mut add: impl FnMut(u64),
-) -> Result<(), VerbFailure> {
-    let len = source
-        .size
-        .unwrap_or(READ_BYTES)
-        .clamp(READ_BYTES_MIN, READ_BYTES) as usize;
-    let mut buffer = eggs_rpc::payload_buffer(len);
-    buffer.resize(len, 0);
-    loop {
-        // Tokio's files would copy each byte once more.
-        let reading =
-            tokio::task::spawn_blocking(move || (source.stream.read(&mut buffer), source, buffer));
-        let read;
-        (read, source, buffer) = reading.await.expect("reading does not panic");
-        let count = read.map_err(|error| VerbFailure::local("read", local.display(), &error))?;
-        if count == 0 {
-            return Ok(());
+/// The copy of one file.
+struct FileUpload<'a, F> {
+    source: CopySource,
+    local: &'a Path,
+    target: &'a CopyTarget<'a>,
+    add: F,
+}
+
+impl<F: FnMut(u64)> FileUpload<'_, F> {
+    /// Writes the file, from parts if it has any, and gives it its name.
+    async fn run(
+        &mut self,
+        writer: &mut FileWriter,
+        parts: Option<&UploadParts<'_>>,
+    ) -> Result<CopiedFile, VerbFailure> {
+        let continued = match parts {
+            Some(parts) => self.copy_parts(writer, parts).await?,
+            None => 0,
+        };
+        self.copy(writer, u64::MAX).await?;
+        let change = AttributeChange::default();
+        let mut linked = writer.link(self.target.name, Replace::Files, change).await;
+        if let (Err(ClientError::Refused(Refusal::QuotaExceeded)), Some(parts)) = (&linked, parts) {
+            // The parts count as well, below a quota that this client cannot see.
+            parts.remove().await;
+            tokio::time::sleep(QUOTA_DELAY).await;
+            linked = writer.link(self.target.name, Replace::Files, change).await;
         }
-        let written = writer.write(&buffer[..count]).await;
-        written.map_err(|error| VerbFailure::remote("write", &target.shown, &error))?;
-        add(count as u64);
+        Ok(CopiedFile {
+            inode: linked.map_err(|error| self.not_written(&error))?.inode,
+            size: writer.len(),
+            continued,
+        })
+    }
+
+    /// Stores the missing parts, and appends all of them. Returns the bytes of those that it found.
+    async fn copy_parts(
+        &mut self,
+        writer: &mut FileWriter,
+        parts: &UploadParts<'_>,
+    ) -> Result<u64, VerbFailure> {
+        let (mut stored, mut continued) = (Vec::new(), 0);
+        for number in 0..parts.count {
+            if let Some(part) = parts.find(number).await {
+                let next = SeekFrom::Start((number + 1) * parts.bytes);
+                let skipped = self.source.stream.seek(next);
+                skipped.map_err(|error| self.not_read(&error))?;
+                (self.add)(parts.bytes);
+                continued += parts.bytes;
+                stored.push(part);
+                continue;
+            }
+            let mut part = parts.create(number);
+            self.copy(&mut part, parts.bytes).await?;
+            if part.len() < parts.bytes {
+                return Err(self.not_read(&io::Error::other("it became shorter meanwhile")));
+            }
+            let kept = parts.keep(number, part).await;
+            stored.push(kept.map_err(|error| self.not_written(&error))?);
+        }
+        for part in stored {
+            let appended = writer.append_from(part, 0..parts.bytes).await;
+            appended.map_err(|error| self.not_written(&error))?;
+        }
+        Ok(continued)
+    }
+
+    /// Copies until the source ends, or the writer has `bytes_max`.
+    async fn copy(&mut self, writer: &mut FileWriter, bytes_max: u64) -> Result<(), VerbFailure> {
+        let size = self.source.size().unwrap_or(READ_BYTES);
+        let len = size.clamp(READ_BYTES_MIN, READ_BYTES);
+        let mut buffer = eggs_rpc::payload_buffer(len as usize);
+        buffer.resize(len as usize, 0);
+        loop {
+            let wanted = len.min(bytes_max - writer.len()) as usize;
+            let mut stream = self.source.stream.clone();
+            // Tokio's files would copy each byte once more.
+            let reading =
+                tokio::task::spawn_blocking(move || (stream.read(&mut buffer[..wanted]), buffer));
+            let read;
+            (read, buffer) = reading.await.expect("reading does not panic");
+            let count = read.map_err(|error| self.not_read(&error))?;
+            if count == 0 {
+                return Ok(());
+            }
+            let written = writer.write(&buffer[..count]).await;
+            written.map_err(|error| self.not_written(&error))?;
+            (self.add)(count as u64);
+        }
+    }
+
+    fn not_read(&self, error: &io::Error) -> VerbFailure {
+        VerbFailure::local("read", self.local.display(), error)
+    }
+
+    fn not_written(&self, error: &ClientError) -> VerbFailure {
+        VerbFailure::remote("write", &self.target.shown, error)
     }
 }

@@ -20,6 +20,7 @@ use super::rm;
 use crate::context::{VerbContext, attributes, copied_mode, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::tree_copy::{CopyResult, ExtraEntries, TreeCopy, special_file};
+use crate::upload_parts::is_part;
 
 /// A local directory with its target.
 struct DirectoryPair {
@@ -147,8 +148,13 @@ async fn directory(
     }
     copy.all(jobs).await?;
     if copy.removes_extra() {
-        for entry in there {
-            remove(context, copy, pair, entry).await?;
+        for (name, dentry) in there {
+            if !is_part(&name) {
+                remove(context, copy, pair, (name, dentry)).await?;
+            } else if !copy.has_failures() {
+                // Mostly the upload has removed it by now.
+                let _ = context.client.unlink(pair.remote, &name, None).await;
+            }
         }
     }
     Ok(below)
@@ -237,8 +243,8 @@ async fn file(
         shown,
     };
     let add = |bytes| copy.add(bytes);
-    let (_, size) = put::copy_file(&context.client, (source, &local), &target, add).await?;
-    Ok(CopyResult::Yes(size))
+    let copied = put::copy_file(context, (source, &local), &target, add).await?;
+    Ok(CopyResult::Yes(copied.size - copied.continued))
 }
 
 async fn symlink(

@@ -1,0 +1,143 @@
+//! A large upload in hidden parts. The same command continues it after an interruption.
+//!
+//! Each part is a file beside the target. The whole file shares their extents, so no byte is sent
+//! or stored twice.
+//!
+//! **Invariant:** only its owner can read a part.
+//!
+//! **Invariant:** an upload uses a part only if the same user made it from the same, unchanged
+//! source.
+
+use std::fs::Metadata;
+use std::os::unix::fs::MetadataExt as _;
+
+use eggs_client::{Client, ClientError, FileWriter};
+use eggs_proto::shard::Replace;
+use eggs_proto::{
+    AttributeChange, InodeId, Name, NewAttributes, PAGE_BYTES, QuotaCharge, Xattr, XattrName,
+};
+
+use crate::context::attributes;
+use crate::partial_file::{is_partial_name, partial_name};
+
+/// The default size of a part: 50 extents.
+pub(crate) const PART_BYTES: u64 = 1000 << 20;
+/// Larger files have larger parts.
+const PARTS_MAX: u64 = 100;
+const SOURCE: &str = "user.eggsfs.source";
+
+/// The parts of one upload.
+pub(crate) struct UploadParts<'a> {
+    client: &'a Client,
+    dir: InodeId,
+    /// The beginning of their names.
+    prefix: String,
+    /// Changes whenever the local file changes.
+    source: Xattr,
+    /// The size of each part.
+    pub(crate) bytes: u64,
+    /// The number of parts. The rest of the file is smaller than a part.
+    pub(crate) count: u64,
+}
+
+/// Returns true for the name of a part.
+pub(crate) fn is_part(name: &Name) -> bool {
+    let split = str::from_utf8(name.as_bytes())
+        .ok()
+        .and_then(|name| name.rsplit_once('.'));
+    split.is_some_and(|(prefix, number)| {
+        is_partial_name(prefix.as_bytes()) && number.parse::<u8>().is_ok()
+    })
+}
+
+impl<'a> UploadParts<'a> {
+    /// Plans parts of at least `part_bytes`. Returns `None` for less than two parts, and if a quota
+    /// has no room for both the parts and the file.
+    pub(crate) async fn plan(
+        client: &'a Client,
+        (dir, name): (InodeId, &Name),
+        source: &Metadata,
+        part_bytes: u64,
+    ) -> Option<Self> {
+        let size = source.len();
+        if size.checked_div(part_bytes)? < 2 {
+            return None;
+        }
+        // Only whole pages can be shared.
+        let part_bytes = part_bytes.next_multiple_of(PAGE_BYTES as u64);
+        let bytes = part_bytes * (size / part_bytes).div_ceil(PARTS_MAX).max(1);
+        let count = size / bytes;
+        let both = QuotaCharge {
+            bytes: 2 * u128::from(size),
+            files: count + 1,
+        };
+        let (device, inode) = (source.dev(), source.ino());
+        let changed = (source.ctime(), source.ctime_nsec());
+        let value = format!(
+            "{device} {inode} {size} {changed:?} {:?}",
+            source.modified().ok()
+        );
+        let parts = Self {
+            client,
+            dir,
+            prefix: partial_name(&[name.as_bytes(), &private().uid.to_le_bytes()].concat()),
+            source: Xattr {
+                name: XattrName::new(SOURCE).expect("the name is valid"),
+                value: value.into_bytes(),
+            },
+            bytes,
+            count,
+        };
+        let has_begun = parts.find(0).await.is_some(); // then the quota counts parts already
+        (has_begun || client.check_quota(dir, both).await.is_ok()).then_some(parts)
+    }
+
+    fn name(&self, number: u64) -> Name {
+        Name::new(format!("{}.{number}", self.prefix)).expect("the name is short and plain")
+    }
+
+    /// Returns a part that an earlier run has stored.
+    pub(crate) async fn find(&self, number: u64) -> Option<InodeId> {
+        let part = self
+            .client
+            .lookup(self.dir, &self.name(number))
+            .await
+            .ok()?
+            .inode;
+        let found = self.client.stat(part).await.ok()?;
+        let source = self.client.xattr(part, &self.source.name).await.ok()?;
+        let is_own = found.uid == private().uid && found.mode & 0o077 == 0;
+        (is_own && found.size == self.bytes && source == self.source.value).then_some(part)
+    }
+
+    /// Begins a part.
+    pub(crate) fn create(&self, number: u64) -> FileWriter {
+        let note = self.name(number).to_string();
+        self.client.create(self.dir, private(), &note)
+    }
+
+    /// Gives a complete part its name.
+    pub(crate) async fn keep(
+        &self,
+        number: u64,
+        mut writer: FileWriter,
+    ) -> Result<InodeId, ClientError> {
+        writer.set_xattr(self.source.clone()).await?;
+        let (name, change) = (self.name(number), AttributeChange::default());
+        Ok(writer.link(&name, Replace::Files, change).await?.inode)
+    }
+
+    /// Removes all parts, also those of a larger source. What stays does no harm.
+    pub(crate) async fn remove(&self) {
+        for number in 0..PARTS_MAX {
+            let removed = self.client.unlink(self.dir, &self.name(number), None).await;
+            if removed.is_err_and(|error| number >= self.count || !error.is_not_found()) {
+                return;
+            }
+        }
+    }
+}
+
+fn private() -> NewAttributes {
+    attributes(0o600)
+}
