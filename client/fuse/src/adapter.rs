@@ -29,6 +29,7 @@ use crate::attr::{file_attr, file_type, inode, new_time, node};
 use crate::backend::{ListDetail, RenameRequest};
 use crate::directory::DirectoryItem;
 use crate::errno::Errno;
+use crate::file_locks::LockKind;
 use crate::file_system::{Caller, FileSystem};
 use crate::interrupts::RequestInterrupts;
 use crate::mount_request::{MountOperation, MountRequest};
@@ -39,8 +40,6 @@ use eggs_proto::cdc::EntryName;
 
 mod kernel_options;
 mod tasks;
-
-use tasks::KernelRequest;
 
 /// Writes up to this size go into memory in the thread that reads requests, in bytes.
 const AT_ONCE_BYTES_MAX: usize = 64 << 10;
@@ -74,33 +73,6 @@ impl FuseAdapter {
             runtime,
             tasks,
         }
-    }
-
-    /// Answers a lookup of `.` or `..`, which the kernel makes for a file handle, as NFS servers
-    /// keep them.
-    fn lookup_of_handle(
-        &self,
-        request: KernelRequest<'_>,
-        node: INodeNo,
-        parent: bool,
-        reply: ReplyEntry,
-    ) {
-        let inode = take!(inode(node), reply);
-        self.query(request, &[inode], |fs| async move {
-            let found = if parent {
-                fs.lookup_parent(inode).await
-            } else {
-                fs.lookup_inode(inode).await
-            };
-            answer_made(reply, found);
-        });
-    }
-
-    /// The calling process. Any request but a lookup or a question for attributes ends what is
-    /// remembered of a lookup.
-    fn caller(&self, request: &Request) -> Caller {
-        self.fs.recent.forget(request.pid());
-        Caller::of(request)
     }
 }
 
@@ -461,7 +433,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::of_file(MountOperation::Flush, req, fh);
         let caller = self.caller(req);
         let owner = TableOwner(lock_owner.0);
-        let unseen = (caller.pid == 0).then(|| self.interrupts.watch_closing(req));
+        let unseen = (caller.pid == 0).then(|| self.interrupts.watch_signals(req));
         self.later(request, &[], |fs| async move {
             let flushed = match unseen {
                 Some(interrupted) => fs.flush_unseen(interrupted, fh.0, owner).await,
@@ -489,6 +461,26 @@ impl Filesystem for FuseAdapter {
                 fs.finish(ending).await;
             }
             reply.ok();
+        });
+    }
+
+    fn flock(
+        &self,
+        req: &Request,
+        ino: INodeNo,
+        fh: FileHandle,
+        _lock_owner: LockOwner,
+        typ: i32,
+        _pid: u32,
+        sleep: bool,
+        reply: ReplyEmpty,
+    ) {
+        let request = MountRequest::of_file(MountOperation::Flock, req, fh);
+        let inode = take!(inode(ino), reply);
+        let kind = take!(LockKind::of_type(typ), reply);
+        let waits_until = sleep.then(|| self.interrupts.watch_signals(req));
+        self.at_once(request, &[], |fs| async move {
+            answer_empty(reply, fs.flock((inode, fh.0), kind, waits_until).await);
         });
     }
 

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use crate::backend::StorageBackend;
 use crate::backlog::PublishBacklog;
+use crate::file_locks::FileLocks;
 use crate::groups::InheritedGroups;
 use crate::handles::HandleTable;
 use crate::lookup_cache::LookupCache;
@@ -51,6 +52,7 @@ pub struct FileSystem {
     pub(crate) reopening: ReopenTable,
     pub(crate) groups: InheritedGroups,
     pub(crate) handles: HandleTable,
+    pub(crate) locks: FileLocks,
     pub(crate) gates: PublishBarrier,
     /// Closed files that are not stored yet.
     pub(crate) backlog: PublishBacklog,
@@ -98,6 +100,7 @@ impl FileSystem {
             reopening: ReopenTable::default(),
             groups: InheritedGroups::default(),
             handles: HandleTable::default(),
+            locks: FileLocks::default(),
             gates: PublishBarrier::default(),
             backlog: PublishBacklog::default(),
             recent: LookupCache::default(),

@@ -2,7 +2,7 @@
 //!
 //! The kernel sends an INTERRUPT for any signal, also for one that the process handles. A system
 //! call like `stat` must not fail because of those, so a request ends early only if the process is
-//! being killed: then no program sees the answer.
+//! being killed: then no program sees the answer. Only a wait for a lock ends at any signal.
 //!
 //! The kernel also sends an INTERRUPT for each FLUSH of a killed process, because the signal is
 //! still pending there. For a process that the mount cannot see that is the only sign.
@@ -67,7 +67,7 @@ impl RequestInterrupts {
 
     /// Watches a request for any signal. Has to be called before the handler of the request
     /// returns.
-    pub fn watch_closing(&self, request: &Request) -> InterruptWatch {
+    pub fn watch_signals(&self, request: &Request) -> InterruptWatch {
         self.watch(request.request_id(), None)
     }
 
@@ -102,7 +102,7 @@ impl RequestInterrupts {
 
 impl InterruptWatch {
     /// Waits until the request is interrupted.
-    async fn wait(mut self) {
+    pub async fn wait(mut self) {
         if (&mut self.interrupted).await.is_err() {
             future::pending::<()>().await;
         }

@@ -40,6 +40,7 @@ pub mod content;
 pub mod directory;
 pub mod errno;
 mod failed_reads;
+pub mod file_locks;
 pub mod file_system;
 pub mod groups;
 pub mod handles;
@@ -60,6 +61,7 @@ pub mod publish_barrier;
 mod reopening;
 pub mod shared_file;
 pub mod spool;
+pub mod versions;
 pub mod write_behind;
 pub mod xattrs;
 

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 
 use eggs_proto::InodeId;
 
+use crate::versions::{FileVersions, NextVersion};
 use eggs_proto::cdc::EntryName;
 
 /// Most names remembered of one inode.
@@ -21,6 +22,7 @@ const NAMES_MAX: usize = 16;
 pub struct NameTable {
     inodes: HashMap<InodeId, KnownInode>,
     places: HashMap<EntryName, InodeId>,
+    versions: FileVersions,
 }
 
 #[derive(Debug, Default)]
@@ -60,7 +62,20 @@ impl NameTable {
                 self.places.remove(&place);
             }
         }
+        let is_remembered = |version| self.inodes.contains_key(&version);
+        self.versions.prune(inode, is_remembered);
         true
+    }
+
+    /// A file has a new version.
+    pub fn next_version(&mut self, next: NextVersion) {
+        let is_remembered = |version| self.inodes.contains_key(&version);
+        self.versions.add(next, is_remembered);
+    }
+
+    /// The inode that stands for all versions of a file.
+    pub fn version_key(&self, inode: InodeId) -> InodeId {
+        self.versions.key(inode)
     }
 
     /// The name under which an inode was last seen.

@@ -19,7 +19,7 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use eggs_proto::InodeId;
+use fuser::INodeNo;
 use rustix::fs::{CWD, Mode, OFlags, RawDir, openat};
 use rustix::io::read;
 
@@ -64,15 +64,16 @@ pub struct FileParticipants {
 /// The file whose descriptors are searched for.
 #[derive(Clone, Debug)]
 pub struct SearchedFile {
-    number: String,
+    /// The kernel shows the inode number that it was told last.
+    numbers: Vec<String>,
     device: Option<Arc<str>>,
 }
 
 impl SearchedFile {
-    /// `device` is that of the mount in `mountinfo`; without it the inode number alone decides.
-    pub fn new(inode: InodeId, device: Option<Arc<str>>) -> Self {
+    /// `device` is that of the mount in `mountinfo`; without it the inode numbers alone decide.
+    pub fn new(numbers: &[INodeNo], device: Option<Arc<str>>) -> Self {
         Self {
-            number: crate::attr::node(inode).0.to_string(),
+            numbers: numbers.iter().map(|number| number.0.to_string()).collect(),
             device,
         }
     }
@@ -368,7 +369,7 @@ impl ProcessTable {
         let mut text = [0; DESCRIPTOR_BYTES];
         for descriptor in descriptors {
             if let Some(info) = beginning_of(&directory, descriptor, &mut text)
-                && let Some(mount) = mount_if_writable(info, &file.number)
+                && let Some(mount) = mount_if_writable(info, &file.numbers)
                 && self.is_mount_of(pid, mount, file)
             {
                 return DescriptorScan::OfFile(if descriptor <= STANDARD_MAX {
@@ -416,18 +417,21 @@ fn numbers_in(directory: &OwnedFd, count_max: usize) -> Vec<u32> {
 }
 
 /// The mount through which a descriptor was opened, if it can write to the inode.
-fn mount_if_writable<'a>(info: &'a str, number: &str) -> Option<&'a str> {
+fn mount_if_writable<'a>(info: &'a str, numbers: &[String]) -> Option<&'a str> {
     let value = |key: &str| {
         let mut lines = info.lines();
         lines.find_map(|line| Some(line.strip_prefix(key)?.strip_prefix(':')?.trim()))
     };
     let flags = value("flags").and_then(|octal| i32::from_str_radix(octal, 8).ok());
     let writes = flags.is_some_and(|flags| flags & libc::O_ACCMODE != libc::O_RDONLY);
-    value("mnt_id").filter(|_| writes && value("ino") == Some(number))
+    let number = value("ino")?;
+    value("mnt_id").filter(|_| writes && numbers.iter().any(|known| known == number))
 }
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::InodeId;
+
     use super::*;
 
     fn stat_line(command: &str, flags: u64, exit_code: u64) -> String {
@@ -469,7 +473,7 @@ mod tests {
         };
         assert_eq!(table.status(std::process::id()), Some(expected));
         let inode = InodeId::new(eggs_proto::InodeKind::File, eggs_proto::ShardId(0), 1);
-        let file = SearchedFile::new(inode, None);
+        let file = SearchedFile::new(&[crate::attr::node(inode)], None);
         let descriptors = table.descriptors(std::process::id(), &file);
         assert_eq!(descriptors, DescriptorScan::Others);
         assert_eq!(table.descriptors(0, &file), DescriptorScan::Gone);
@@ -480,7 +484,7 @@ mod tests {
         let inode = InodeId::new(eggs_proto::InodeKind::File, eggs_proto::ShardId(0), 1);
         let found = search(
             &FileParticipants::default(),
-            &SearchedFile::new(inode, None),
+            &SearchedFile::new(&[crate::attr::node(inode)], None),
         );
         assert_eq!(found.finding, CloseFinding::Unknown);
     }
@@ -488,9 +492,9 @@ mod tests {
     #[test]
     fn a_descriptor_counts_when_it_is_of_the_inode_and_writable() {
         let info = |flags: &str| format!("pos:\t0\nflags:\t{flags}\nmnt_id:\t29\nino:\t4711\n");
-        let mount = |flags: &str, number| {
+        let mount = |flags: &str, number: &str| {
             let text = info(flags);
-            mount_if_writable(&text, number).map(str::to_owned)
+            mount_if_writable(&text, &[number.to_owned()]).map(str::to_owned)
         };
         assert_eq!(mount("0100001", "4711").as_deref(), Some("29"));
         assert_eq!(mount("0100002", "4711").as_deref(), Some("29"));
@@ -508,7 +512,7 @@ mod tests {
             table.is_mount_of(
                 std::process::id(),
                 fields[0],
-                &SearchedFile::new(inode, Some(device.into())),
+                &SearchedFile::new(&[crate::attr::node(inode)], Some(device.into())),
             )
         };
         assert!(at(fields[2]));

@@ -7,16 +7,21 @@
 //! publishes if it was the last close as far as the mount can tell, and RELEASE publishes the rest.
 //!
 //! **Invariant:** content is dropped only if the last process that used the file was killed, no
-//! process that had written closed it in peace after the last write, and the file is not the
-//! standard output of a program.
+//! other process wrote and closed it in peace, and the file is not the standard output of a
+//! program.
 //!
 //! **Invariant:** once the last writer is gone, all content is published, reported as an error, or
 //! dropped.
 
+use std::collections::BTreeMap;
+
 use crate::errno::Errno;
 
+/// Most processes whose closes are remembered. A file with more of them is never dropped.
+const CLOSERS_MAX: usize = 1024;
+
 /// The process that closes a descriptor, as the kernel identifies its table of descriptors.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TableOwner(pub u64);
 
 /// What an open handle may do.
@@ -77,23 +82,42 @@ pub enum OnRelease {
 }
 
 /// The state of one file that is shared by the processes that write it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicationState {
     writers: u32,
     readers: u32,
     stage: PublicationStage,
-    /// The process that wrote, and then closed in peace after the last write.
-    acknowledged: Option<TableOwner>,
+    /// Processes that have closed a descriptor in peace, and were not killed with another one.
+    closers: BTreeMap<TableOwner, PeacefulClose>,
+    /// The number of writes so far.
+    writes: u64,
     /// Whether a process wrote since the file was last published.
     written: bool,
     killed: bool,
     /// Whether it is the standard output or error of a program.
     redirected: bool,
-    /// A process out of sight that closed a descriptor before any process had written: shells open
-    /// the file, make it the standard output, and close the first descriptor.
-    duplicated_by: Option<TableOwner>,
     /// Whether its name is gone: later content stays invisible.
     removed: bool,
+}
+
+/// What a process has closed in peace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct PeacefulClose {
+    /// Whether it had written content that is not published.
+    acknowledges: bool,
+    /// The number of writes before its last close, if the mount cannot see the process.
+    unseen_after: Option<u64>,
+    /// Whether it is out of sight, and closed before any process had written.
+    before_writes: bool,
+}
+
+impl PeacefulClose {
+    /// A program makes a file its standard output, closes the first descriptor, and then writes.
+    /// For a process out of sight, this order is the only sign. In `echo text >&3`, a shell closes
+    /// after its write.
+    fn looks_redirected(self, writes: u64) -> bool {
+        self.before_writes || self.unseen_after.is_some_and(|before| before < writes)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -122,11 +146,11 @@ impl PublicationState {
             writers: 0,
             readers: 0,
             stage,
-            acknowledged: None,
+            closers: BTreeMap::new(),
+            writes: 0,
             written: false,
             killed: false,
             redirected: false,
-            duplicated_by: None,
             removed: false,
         }
     }
@@ -145,7 +169,7 @@ impl PublicationState {
     /// A process wrote to the file or changed its size.
     pub fn changed(&mut self) {
         self.written = true;
-        self.acknowledged = None;
+        self.writes += 1;
         if self.stage == PublicationStage::Published {
             self.stage = PublicationStage::Pending;
         }
@@ -194,22 +218,10 @@ impl PublicationState {
         if let PublicationStage::Failed(errno) = self.stage {
             return OnFlush::Fail(errno);
         }
-        // An earlier close of the same process was not its last.
-        if self.acknowledged == Some(closing.owner) {
-            self.acknowledged = None;
-        }
-        if closing.finding == CloseFinding::Unknown && !self.written {
-            self.duplicated_by = Some(closing.owner);
-        }
         self.killed = closing.finding == CloseFinding::Killed;
-        if self.killed && self.duplicated_by == Some(closing.owner) {
-            self.redirected = true;
-        }
+        self.note(closing);
         if self.killed || !self.is_pending() {
             return OnFlush::Nothing;
-        }
-        if closing.wrote {
-            self.acknowledged = Some(closing.owner);
         }
         let last = match closing.finding {
             CloseFinding::NoneLeft => true,
@@ -225,6 +237,23 @@ impl PublicationState {
         }
     }
 
+    fn note(&mut self, closing: DescriptorClose) {
+        if self.killed {
+            // An earlier close of the same process was not its last.
+            let earlier = self.closers.remove(&closing.owner).unwrap_or_default();
+            self.redirected |= earlier.looks_redirected(self.writes);
+            return;
+        }
+        let is_unseen = closing.finding == CloseFinding::Unknown;
+        let acknowledges = closing.wrote && self.is_pending();
+        if (is_unseen || acknowledges) && self.closers.len() < CLOSERS_MAX {
+            let close = self.closers.entry(closing.owner).or_default();
+            close.acknowledges = acknowledges;
+            close.unseen_after = is_unseen.then_some(self.writes);
+            close.before_writes |= is_unseen && !self.written;
+        }
+    }
+
     /// RELEASE: the last descriptor of an open is gone.
     pub fn released(&mut self, access: Access) -> OnRelease {
         match access {
@@ -234,7 +263,9 @@ impl PublicationState {
         if self.writers > 0 || access == Access::Read {
             return OnRelease::Nothing;
         }
-        let wanted = !self.killed || self.acknowledged.is_some() || self.redirected;
+        let is_acknowledged = self.closers.len() == CLOSERS_MAX
+            || self.closers.values().any(|close| close.acknowledges);
+        let wanted = !self.killed || is_acknowledged || self.redirected;
         match self.stage {
             PublicationStage::Published => OnRelease::Nothing,
             PublicationStage::Pending if wanted && !self.removed => OnRelease::Publish,
@@ -247,6 +278,8 @@ impl PublicationState {
         if self.stage == PublicationStage::Pending {
             self.stage = PublicationStage::Published;
             self.written = false;
+            let closes = self.closers.values_mut();
+            closes.for_each(|close| close.acknowledges = false);
         }
     }
 

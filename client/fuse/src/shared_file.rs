@@ -70,7 +70,9 @@ struct State {
     publication: PublicationState,
     /// As this mount shows them while the file is pending.
     attributes: Attributes,
-    /// Changes of them since the last publication was sent.
+    /// Those of `visible`, as this mount last knew them.
+    known: Attributes,
+    /// Changes of `attributes` since the last publication was sent.
     unsent: AttributeChange,
     /// Those that the next publication brings along.
     xattrs: Xattrs,
@@ -181,6 +183,7 @@ impl SharedFile {
                 overwrites: matches!(from.beginning, FileOrigin::Replace(_)),
                 publication,
                 attributes: from.attributes,
+                known: from.attributes,
                 unsent: AttributeChange::default(),
                 xattrs: from.xattrs,
                 writers: Vec::new(),
@@ -290,6 +293,11 @@ impl SharedFile {
     /// What is not published never will be.
     pub fn abandon(&self) {
         self.state.lock().publication.removed();
+    }
+
+    /// The inode number that programs see until the file is changed.
+    pub fn original(&self) -> InodeId {
+        self.state.lock().original
     }
 
     /// The inode number that a thread sees.
@@ -435,19 +443,16 @@ impl SharedFile {
         removed.map(drop).ok_or(Errno::NODATA)
     }
 
-    /// Whose descriptors tell whether a close by `closer` is the last one; `None` if it does not
-    /// matter.
-    pub fn participants(&self, closer: u32) -> Option<FileParticipants> {
+    /// Whose descriptors tell whether a close by `closer` is the last one.
+    pub fn participants(&self, closer: u32) -> FileParticipants {
         let state = self.state.lock();
-        state.publication.is_pending().then(|| FileParticipants {
+        let wrote = state.writers.iter().map(|writer| writer.thread);
+        let opened = state.openers.iter().map(|opener| opener.thread);
+        FileParticipants {
             closer,
             opener: self.opener,
-            writers: {
-                let wrote = state.writers.iter().map(|writer| writer.thread);
-                let opened = state.openers.iter().map(|opener| opener.thread);
-                wrote.chain(opened).collect()
-            },
-        })
+            writers: wrote.chain(opened).collect(),
+        }
     }
 
     /// The file is the standard output or error of a program.
@@ -498,6 +503,7 @@ impl SharedFile {
     /// Makes all of the content visible. `None` if it is, or if the name is gone.
     pub async fn publish(&self) -> FsResult<Option<PublishedFile>> {
         let mut content = self.content.lock().await;
+        self.adopt_changes(content.backend().as_ref()).await;
         let (published, old, changed) = loop {
             let Some((place, publish)) = self.state.lock().next_publication() else {
                 return Ok(None);

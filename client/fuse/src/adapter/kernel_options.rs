@@ -19,6 +19,7 @@ pub(super) fn negotiate(settings: &MountSettings, config: &mut KernelConfig) {
         InitFlags::FUSE_PARALLEL_DIROPS,
         InitFlags::FUSE_CACHE_SYMLINKS,
         InitFlags::FUSE_EXPORT_SUPPORT,
+        InitFlags::FUSE_FLOCK_LOCKS,
         // Linux 6.6; without it, a shared mapping of a file being written fails with ENODEV.
         InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
     ];

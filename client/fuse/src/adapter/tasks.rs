@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use eggs_proto::InodeId;
-use fuser::Request;
+use fuser::{INodeNo, ReplyEntry, Request};
 use futures::FutureExt as _;
 
 use super::FuseAdapter;
-use crate::file_system::FileSystem;
+use crate::answers::answer_made;
+use crate::attr::inode;
+use crate::file_system::{Caller, FileSystem};
 use crate::mount_request::MountRequest;
 use crate::publish_barrier::BarrierWait;
 
@@ -72,6 +74,36 @@ impl FuseAdapter {
     {
         let task = self.in_order(request, touched, work);
         self.begin(self.interrupts.until_killed(sent, task));
+    }
+
+    /// Answers a lookup of `.` or `..`, which the kernel makes for a file handle, as NFS servers
+    /// keep them.
+    pub(super) fn lookup_of_handle(
+        &self,
+        request: KernelRequest<'_>,
+        node: INodeNo,
+        parent: bool,
+        reply: ReplyEntry,
+    ) {
+        let inode = match inode(node) {
+            Ok(inode) => inode,
+            Err(errno) => return reply.error(errno.into()),
+        };
+        self.query(request, &[inode], |fs| async move {
+            let found = if parent {
+                fs.lookup_parent(inode).await
+            } else {
+                fs.lookup_inode(inode).await
+            };
+            answer_made(reply, found);
+        });
+    }
+
+    /// The calling process. Any request but a lookup or a question for attributes ends what is
+    /// remembered of a lookup.
+    pub(super) fn caller(&self, request: &Request) -> Caller {
+        self.fs.recent.forget(request.pid());
+        Caller::of(request)
     }
 
     fn begin(&self, task: impl Future<Output = ()> + Send + 'static) {

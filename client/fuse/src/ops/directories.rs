@@ -34,7 +34,7 @@ impl FileSystem {
             return Err(Errno::NOTEMPTY);
         }
         self.backend.remove_directory(&place).await?;
-        self.names.lock().removed(&place);
+        self.names.lock().unlinked(&place);
         Ok(())
     }
 

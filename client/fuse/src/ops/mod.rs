@@ -4,6 +4,7 @@ mod attributes;
 mod behind;
 mod directories;
 mod directory_changes;
+mod flock;
 mod guards;
 mod held_names;
 mod lookup;

@@ -21,6 +21,7 @@ use crate::file_system::{Caller, FileSystem};
 use crate::handles::{EmptyFile, Handle};
 use crate::publication::Access;
 use crate::shared_file::{FileOrigin, NewSharedFile, SharedFile};
+use crate::versions::NextVersion;
 use crate::xattrs::Xattrs;
 use eggs_proto::cdc::EntryName;
 
@@ -241,7 +242,7 @@ impl FileSystem {
             xattrs,
         };
         let file = Arc::new(SharedFile::new(new, content));
-        if let Err(known) = self.files.add(file.clone()) {
+        if let Err(known) = self.add_version(old.inode, &file) {
             known.expect_opener(who.pid); // another process was faster
             file.discard().await;
             return Ok(None);
@@ -252,6 +253,15 @@ impl FileSystem {
         file.expect_opener(who.pid);
         self.drop_unopened(file, REOPEN_MAX);
         Ok(None)
+    }
+
+    /// Adds the next version of `old`, unless there is one, which is returned then.
+    fn add_version(&self, old: InodeId, file: &Arc<SharedFile>) -> Result<(), Arc<SharedFile>> {
+        // Under this lock, no process gets the new version before it shares the old one's `flock`.
+        let mut names = self.names.lock();
+        let new = self.files.add(file.clone())?.node;
+        names.next_version(NextVersion { old, new });
+        Ok(())
     }
 
     /// Forgets a file unless it is opened soon.

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crate::answers::shown_number;
+use crate::attr::node;
 use crate::backend::NameHold;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
@@ -13,6 +15,7 @@ use crate::process::{self, FileParticipants, ProcessSearch, SearchedFile};
 use crate::publication::{Access, CloseFinding, OnFlush, OnRelease, TableOwner};
 use crate::publish_barrier::{BarrierWait, PublishGate};
 use crate::shared_file::SharedFile;
+use crate::versions::NextVersion;
 
 /// How long `/proc` may take to answer.
 const SEARCH_MAX: Duration = Duration::from_secs(2);
@@ -52,19 +55,17 @@ impl FileSystem {
         let Some(Handle::Shared(file, Access::Write)) = self.handles.get(handle) else {
             return Ok(());
         };
-        let mut search = match file.participants(who.pid) {
-            Some(participants) => self.search(participants, &file).await,
-            // Unchanged since it was published: no need to ask which processes have it open.
-            None => ProcessSearch {
-                finding: CloseFinding::NoneLeft,
-                redirected: false,
-            },
-        };
+        // Also if it is unchanged: a shell closes its first descriptor before the program writes.
+        let mut search = self.search(file.participants(who.pid), &file).await;
         let seems_last = match search.finding {
             CloseFinding::NoneLeft | CloseFinding::BystanderLeft => true,
             CloseFinding::Killed | CloseFinding::WriterLeft | CloseFinding::Unknown => false,
         };
-        if seems_last && file.may_be_mapped() && self.is_mapped(who, &file).await {
+        if seems_last
+            && file.is_pending()
+            && file.may_be_mapped()
+            && self.is_mapped(who, &file).await
+        {
             search.finding = CloseFinding::WriterLeft;
             file.left_mapped();
             // Programs often unmap right after they have closed.
@@ -176,12 +177,16 @@ impl FileSystem {
         }
     }
 
+    /// A file with all inode numbers that programs may have seen for it.
+    fn searched(&self, file: &SharedFile) -> SearchedFile {
+        let shown = [file.node, file.original()].map(|inode| shown_number(self, inode));
+        SearchedFile::new(&[node(file.node), shown[0], shown[1]], self.device())
+    }
+
     /// Returns true if a process can still change the file in memory, or might.
     async fn is_mapped(&self, who: Caller, file: &SharedFile) -> bool {
-        let Some(participants) = file.participants(who.pid) else {
-            return false;
-        };
-        let wanted = SearchedFile::new(file.node, self.device());
+        let participants = file.participants(who.pid);
+        let wanted = self.searched(file);
         let search = tokio::task::spawn_blocking(move || process::maps(&participants, &wanted));
         match tokio::time::timeout(MAPS_MAX, search).await {
             Ok(Ok(mapped)) => mapped,
@@ -191,7 +196,7 @@ impl FileSystem {
 
     /// Asks `/proc`, and never waits long for it: then RELEASE decides.
     async fn search(&self, participants: FileParticipants, file: &SharedFile) -> ProcessSearch {
-        let wanted = SearchedFile::new(file.node, self.device());
+        let wanted = self.searched(file);
         // Another thread would cost more than this takes.
         if let Some(search) = process::search_closer(&participants, &wanted) {
             return search;
@@ -212,6 +217,7 @@ impl FileSystem {
     /// The last descriptor of a handle is gone. Called in the order of arrival;
     /// [`FileSystem::finish`] does the rest.
     pub fn release(self: &Arc<Self>, handle: u64) -> Option<ReleaseWork> {
+        self.locks.unlock(handle);
         let Some(Handle::Shared(file, access)) = self.handles.remove(handle) else {
             return None;
         };
@@ -289,6 +295,10 @@ impl FileSystem {
         }
         self.files.update_names(file);
         if let Some(published) = published? {
+            if published.inode != file.node {
+                let (old, new) = (file.node, published.inode);
+                self.names.lock().next_version(NextVersion { old, new });
+            }
             self.published(&published);
         }
         Ok(())

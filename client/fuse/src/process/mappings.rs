@@ -40,7 +40,7 @@ fn is_mapping_of(line: &str, file: &SearchedFile) -> bool {
         .device
         .as_deref()
         .is_none_or(|here| number(here, 10) == number(device, 16));
-    writes && inode == file.number && here
+    writes && file.numbers.iter().any(|number| number == inode) && here
 }
 
 /// Reads `major:minor`.
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn only_writable_shared_mappings_count() {
         let file = |number: &str| SearchedFile {
-            number: number.to_owned(),
+            numbers: vec![number.to_owned()],
             device: Some("0:52".into()),
         };
         let is = |line| is_mapping_of(line, &file("4503599627370497"));

@@ -95,13 +95,14 @@ fn a_killed_worker_does_not_take_back_what_its_parent_closed() {
 }
 
 #[test]
-fn a_write_after_the_last_peaceful_close_needs_one_of_its_own() {
+fn a_killed_writer_does_not_take_back_what_another_one_closed() {
     let mut file = open();
     file.changed();
     file.flushed(by(SHELL, CloseFinding::WriterLeft));
     file.changed();
+    file.flushed(by(CHILD, CloseFinding::WriterLeft));
     file.flushed(by(CHILD, CloseFinding::Killed));
-    assert_eq!(file.released(Access::Write), OnRelease::Discard);
+    assert_eq!(file.released(Access::Write), OnRelease::Publish);
 }
 
 #[test]
@@ -203,13 +204,13 @@ fn all_short_histories_keep_the_invariants() {
     for history in 0..EVENTS.pow(6) {
         let mut file = open();
         let (mut pending, mut removed, mut killed) = (true, false, false);
-        let mut peaceful: Option<TableOwner> = None;
+        let mut peaceful = std::collections::BTreeSet::new();
         let mut rest = history;
         for _ in 0..6 {
             match rest % EVENTS {
                 0 => {
                     file.changed();
-                    (pending, peaceful) = (true, None);
+                    pending = true;
                 }
                 1 => {
                     file.removed();
@@ -224,16 +225,15 @@ fn all_short_histories_keep_the_invariants() {
                         CloseFinding::NoneLeft,
                     ][step as usize % 3];
                     killed = finding == CloseFinding::Killed;
-                    if peaceful == Some(owner) {
-                        peaceful = None;
-                    }
+                    peaceful.remove(&owner);
                     if !killed && pending && !removed {
-                        peaceful = Some(owner);
+                        peaceful.insert(owner);
                     }
                     if file.flushed(by(owner, finding)) == OnFlush::Publish {
                         assert!(!killed && pending && !removed, "history {history}");
                         file.published();
                         pending = false;
+                        peaceful.clear();
                     }
                 }
             }
@@ -241,7 +241,7 @@ fn all_short_histories_keep_the_invariants() {
         }
         let expected = match (pending, removed) {
             (false, _) => OnRelease::Nothing,
-            (true, false) if !killed || peaceful.is_some() => OnRelease::Publish,
+            (true, false) if !killed || !peaceful.is_empty() => OnRelease::Publish,
             (true, _) => OnRelease::Discard,
         };
         assert_eq!(file.released(Access::Write), expected, "history {history}");
@@ -250,17 +250,25 @@ fn all_short_histories_keep_the_invariants() {
 
 #[test]
 fn a_killed_program_out_of_sight_leaves_its_standard_output_and_no_other_file() {
-    let killed = |unseen_before_write: bool| {
+    // `w` is a write, `c` a close by the program, and `p` one by its parent.
+    for (events, expected) in [
+        ("cw", OnRelease::Publish),  // program > log
+        ("cwc", OnRelease::Publish), // it also closes a duplicate
+        ("cpw", OnRelease::Publish), // Popen(stdout=log)
+        ("wcw", OnRelease::Publish), // a header, then dup2
+        ("w", OnRelease::Discard),
+        ("pw", OnRelease::Discard),
+        ("wcwc", OnRelease::Discard), // echo a >&3; echo b >&3
+    ] {
         let mut file = open();
-        if unseen_before_write {
-            file.flushed(idle(SHELL, CloseFinding::Unknown)); // `program > log`
+        for event in events.chars() {
+            match event {
+                'w' => file.changed(),
+                'c' => drop(file.flushed(by(CHILD, CloseFinding::Unknown))),
+                _ => drop(file.flushed(idle(SHELL, CloseFinding::Unknown))),
+            }
         }
-        file.changed();
-        file.flushed(by(SHELL, CloseFinding::Unknown));
-        file.changed();
-        file.flushed(by(SHELL, CloseFinding::Killed));
-        file.released(Access::Write)
-    };
-    assert_eq!(killed(true), OnRelease::Publish);
-    assert_eq!(killed(false), OnRelease::Discard);
+        file.flushed(by(CHILD, CloseFinding::Killed));
+        assert_eq!(file.released(Access::Write), expected, "{events}");
+    }
 }

@@ -2,6 +2,9 @@
 //!
 //! **Invariant:** other clients get each change: with the publication, or right after it if the
 //! publication was under way already.
+//!
+//! **Invariant:** a publication keeps what other clients have changed before it began, unless this
+//! mount has changed the same attribute.
 
 use eggs_proto::{AttributeChange, Attributes, InodeId};
 
@@ -22,8 +25,9 @@ impl SharedFile {
         let mut state = self.state.lock();
         state.attributes = changed(state.attributes, change);
         let visible = state.visible();
-        if visible.is_none() {
-            state.unsent = merged(state.unsent, change);
+        match visible {
+            Some(_) => state.known = changed(state.known, change),
+            None => state.unsent = merged(state.unsent, change),
         }
         visible
     }
@@ -31,6 +35,44 @@ impl SharedFile {
     /// The inode that has its attributes for other clients, unless this mount has newer ones.
     pub fn visible(&self) -> Option<InodeId> {
         self.state.lock().visible()
+    }
+
+    /// Takes over the owner, mode and extended attributes that other clients have given to the
+    /// visible version. The publication itself reports if that is gone or out of reach.
+    pub(super) async fn adopt_changes(&self, backend: &dyn StorageBackend) {
+        let (visible, target) = {
+            let state = self.state.lock();
+            (
+                state.visible.filter(|_| state.publication.is_pending()),
+                state.target,
+            )
+        };
+        let Some(visible) = visible else { return };
+        // A file that is filled keeps its extended attributes.
+        let is_filled = matches!(target, PublishTarget::Content { .. });
+        let xattrs = async {
+            if is_filled {
+                None
+            } else {
+                backend.xattrs(visible).await.ok()
+            }
+        };
+        let (current, xattrs) = futures::join!(backend.stat(visible), xattrs);
+        let state = &mut *self.state.lock();
+        if let Some(all) = xattrs {
+            state.xattrs = all.into_iter().map(|one| (one.name, one.value)).collect();
+        }
+        let Ok(current) = current else { return };
+        let (own, known) = (&mut state.attributes, &state.known);
+        for (own, known, current) in [
+            (&mut own.mode, known.mode, current.mode),
+            (&mut own.uid, known.uid, current.uid),
+            (&mut own.gid, known.gid, current.gid),
+        ] {
+            if *own == known {
+                *own = current;
+            }
+        }
     }
 
     /// Ends a successful publication. Sends the changes of attributes that came too late for it
@@ -69,6 +111,7 @@ impl State {
             return Err(unsent);
         }
         self.publication.published();
+        self.known = self.attributes;
         self.target = PublishTarget::Version { of: inode };
         self.overwrites = false;
         Ok(self.visible.replace(inode))

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use eggs_fuse::Errno;
 
-use crate::common::{Fault, Mounted};
+use crate::common::{Fault, Mounted, Options};
 
 const SHELLS: [&str; 2] = ["bash", "dash"];
 
@@ -205,6 +205,74 @@ fn a_log_survives_the_crash_of_its_program() {
             "said\n",
             "{signal}"
         );
+    }
+}
+
+#[test]
+fn a_log_that_existed_survives_the_crash_of_its_program() {
+    let m = mounted!(Options {
+        edit: true,
+        ..Options::default()
+    });
+    for shell in SHELLS {
+        for (prepare, operator, expected) in [
+            ("touch log", ">", "said\n"),
+            ("touch log", ">>", "said\n"),
+            ("echo old > log", ">>", "old\nsaid\n"),
+        ] {
+            let crash = "sh -c 'echo said; kill -KILL $$'";
+            m.run(
+                shell,
+                &format!("rm -f log; {prepare}; {crash} {operator} log; true"),
+            );
+            m.settle();
+            assert_eq!(
+                m.text("log").unwrap(),
+                expected,
+                "{shell}: {prepare}, {operator}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_killed_writer_does_not_take_back_what_another_one_closed() {
+    let m = mounted!();
+    m.python(
+        "ready, go = os.pipe(), os.pipe()
+daemon = os.fork()
+if not daemon:
+    log = open('log', 'ab', buffering=0)
+    os.write(ready[1], b'.'); os.read(go[0], 1)
+    log.write(b'later')
+    os.kill(os.getpid(), signal.SIGKILL)
+os.read(ready[0], 1)
+with open('log', 'ab') as log: log.write(b'closed ')
+os.write(go[1], b'.'); os.wait()",
+    );
+    m.settle();
+    assert_eq!(m.text("log").unwrap(), "closed later");
+}
+
+#[test]
+fn a_duplicate_holds_the_file_back_whatever_inode_number_programs_see() {
+    for (edit, inode32) in [(true, false), (false, true), (true, true)] {
+        let m = mounted!(Options {
+            edit,
+            inode32,
+            ..Options::default()
+        });
+        let other = m.second();
+        m.run("bash", if edit { "echo old > f" } else { "touch f" });
+        m.python(&format!(
+            "before = open('f').read()
+fd = os.open('f', os.O_WRONLY | os.O_APPEND)
+os.write(fd, b'half'); os.fstat(fd)
+os.close(os.dup(fd))
+assert open('{}').read() == before",
+            other.path("f").display()
+        ));
+        m.settle();
     }
 }
 

@@ -219,3 +219,35 @@ fn processes_that_append_in_parallel_lose_no_line() {
     }
     m.settle();
 }
+
+#[test]
+fn new_content_keeps_the_attributes_that_another_client_has_set() {
+    let m = mounted!(Options {
+        edit: true,
+        ..Options::default()
+    });
+    let other = m.second();
+    let there = other.path("f").display().to_string();
+    for (prepare, operator) in [
+        ("touch f", ">>"),
+        ("echo old > f", ">>"),
+        ("echo old > f", ">"),
+    ] {
+        m.run(
+            "bash",
+            &format!(
+                "set -e; rm -f f; {prepare}; exec 3{operator}f; echo new >&3; chgrp 7 f
+                chmod 600 {there}; chown 5:5 {there}; setfattr -n user.by -v other {there}
+                exec 3>&-"
+            ),
+        );
+        m.settle();
+        let found = m.fake.attributes("f").unwrap();
+        let case = format!("{prepare}, {operator}");
+        assert_eq!((found.mode, found.uid, found.gid), (0o600, 5, 7), "{case}");
+        assert_eq!(
+            m.run("bash", "getfattr --only-values -n user.by f"),
+            "other"
+        );
+    }
+}

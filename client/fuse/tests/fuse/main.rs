@@ -8,6 +8,7 @@ mod common;
 mod closing;
 mod editing;
 mod interrupted;
+mod locks;
 mod mapping;
 mod names;
 mod posix;

@@ -1,0 +1,113 @@
+//! The locks of `flock(2)`, between the processes of this mount.
+//!
+//! The kernel would keep them by inode, but each version of a file is another inode. So a program
+//! that rewrites a file under its lock would lose the lock. Here all versions share one
+//! ([`crate::versions`]).
+//!
+//! **Invariant:** a file has one exclusive lock, or any number of shared ones.
+
+use std::collections::HashMap;
+use std::pin::pin;
+
+use eggs_proto::InodeId;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::errno::{Errno, FsResult};
+
+/// The kind of a lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockKind {
+    /// `LOCK_SH`.
+    Shared,
+    /// `LOCK_EX`.
+    Exclusive,
+}
+
+impl LockKind {
+    /// Reads the `l_type` of a request; `None` for `F_UNLCK`.
+    pub const fn of_type(kind: i32) -> FsResult<Option<Self>> {
+        match kind {
+            libc::F_RDLCK => Ok(Some(Self::Shared)),
+            libc::F_WRLCK => Ok(Some(Self::Exclusive)),
+            libc::F_UNLCK => Ok(None),
+            _ => Err(Errno::INVAL),
+        }
+    }
+}
+
+/// A lock that a handle asks for.
+#[derive(Clone, Copy, Debug)]
+pub struct LockRequest {
+    /// The open file. All its descriptors share the lock.
+    pub handle: u64,
+    /// What stands for all versions of the file.
+    pub file: InodeId,
+    /// The kind.
+    pub kind: LockKind,
+}
+
+/// All locks. Each handle has at most one.
+#[derive(Debug, Default)]
+pub struct FileLocks {
+    table: Mutex<LockTable>,
+    freed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct LockTable {
+    handles: HashMap<u64, InodeId>,
+    /// With the number of holders.
+    files: HashMap<InodeId, (LockKind, usize)>,
+}
+
+impl LockTable {
+    /// Returns false if the handle had no lock.
+    fn remove(&mut self, handle: u64) -> bool {
+        let Some(file) = self.handles.remove(&handle) else {
+            return false;
+        };
+        match self.files.get_mut(&file) {
+            Some((_, holders @ 2..)) => *holders -= 1,
+            Some(_) | None => drop(self.files.remove(&file)),
+        }
+        true
+    }
+}
+
+impl FileLocks {
+    /// Returns false if another handle has a conflicting lock. As in Linux, the handle loses its
+    /// earlier lock in any case, so two conversions cannot wait for each other.
+    pub fn try_lock(&self, LockRequest { handle, file, kind }: LockRequest) -> bool {
+        let mut table = self.table.lock();
+        if table.remove(handle) {
+            self.freed.notify_waiters();
+        }
+        let (held, holders) = table.files.entry(file).or_insert((kind, 0));
+        if *holders > 0 && (*held, kind) != (LockKind::Shared, LockKind::Shared) {
+            return false;
+        }
+        *holders += 1;
+        table.handles.insert(handle, file);
+        true
+    }
+
+    /// Waits for the lock. Dropping the future takes none.
+    pub async fn lock(&self, request: LockRequest) {
+        loop {
+            let mut freed = pin!(self.freed.notified());
+            freed.as_mut().enable(); // before the attempt, so that no release is missed
+            if self.try_lock(request) {
+                return;
+            }
+            freed.await;
+        }
+    }
+
+    /// Ends the lock of a handle, if it has one.
+    pub fn unlock(&self, handle: u64) {
+        if self.table.lock().remove(handle) {
+            self.freed.notify_waiters();
+        }
+    }
+}
