@@ -39,6 +39,8 @@ pub struct DataPlan<'a> {
 pub enum DataParts {
     /// Everything.
     All,
+    /// Writing a large file, and small files.
+    Writes,
     /// Reading a large file, in a stream and at random.
     Reads,
     /// Reading a large file, healthy, and with services paused and lost.
@@ -98,6 +100,9 @@ impl DataPlan<'_> {
             1.4 * limits.tcp + limits.encode + 2.0 * 1.4 * limits.xxh64 + 1.4 * limits.files;
         let share = wrote.cpu() / gigabytes / floor;
         report.add("write: CPU over that of its parts", share, "times");
+        if self.parts == DataParts::Writes {
+            return self.small(report).await;
+        }
         self.read(file, ByteCheck::EveryByte).await?; // into the page cache
         settled(self.cluster).await?; // what was written is no part of what reading costs
         let healthy = self.reads(file).await?;
@@ -109,7 +114,7 @@ impl DataPlan<'_> {
         let what = "read: CPU over that of its parts without pacing";
         report.add(what, share, "times");
         match self.parts {
-            DataParts::All => {}
+            DataParts::All | DataParts::Writes => {}
             DataParts::Reads => return self.random(file, report).await,
             DataParts::Degraded => return self.degraded(file, &healthy, report).await,
         }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use eggs_harness::{TestCluster, until};
+use rustix::mount::{UnmountFlags, unmount};
 
 /// The mount. It ends with the cluster at the latest.
 pub struct WriteBehindMount {
@@ -42,7 +43,7 @@ impl WriteBehindMount {
 
 impl Drop for WriteBehindMount {
     fn drop(&mut self) {
-        // The clean-up of the cluster unmounts.
+        unmount(&self.point, UnmountFlags::DETACH).ok();
         self.process.kill().ok();
         self.process.wait().ok();
     }
