@@ -68,6 +68,7 @@ const AS_A_USER: &str = "set -eux
     cmp home/a/linked home/a/b/large; tar c home/a | tar x -C home/copy; chmod -R go= home
     ls -lR home; df home; rm -r home/copy
     echo own > logs/own; echo shared > logs/shared; echo tmp > tmp/own; rm tmp/own
+    cat home/moved > logs/empty; cmp home/moved logs/empty
     cat logs/own logs/shared searchable/public";
 
 #[test]
@@ -80,8 +81,8 @@ fn a_user_works_as_usual_and_root_on_that_host_gains_no_rights() -> Result<()> {
     let prepare = "set -e; mkdir team; cd team; mkdir home logs; mkdir -m 1777 tmp
         mkdir -m 711 searchable; mkdir -m 700 private
         for file in searchable/public private/file tmp/theirs secret logs/shared; do echo $file > $file; done
-        touch logs/own; chown 1000:100 home logs/own; chown :100 logs/shared
-        chmod 664 logs/shared; chmod 600 secret";
+        touch logs/own logs/empty; chown 1000:100 home logs/own; chown :100 logs/shared logs/empty
+        chmod 664 logs/shared logs/empty; chmod 600 secret";
     cluster.shell("bash", prepare)?.ok()?;
     let credential = cluster.scratch()?.join("one");
     let issue = ["issue", "one", "--root=/team", "--uid=1000", "--gid=100"];

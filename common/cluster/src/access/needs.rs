@@ -146,12 +146,10 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
 
 fn of_change(change: &C) -> Vec<AccessNeed> {
     match change {
-        C::CreateTransient(CreateTransient {
-            dir, attributes, ..
-        })
-        | C::CreateWithExtent(CreateWithExtent {
-            dir, attributes, ..
-        }) => [begins_file(*dir), vec![Owner(attributes.uid)]].concat(),
+        // The file gets its owner when it is published.
+        C::CreateTransient(CreateTransient { dir, .. })
+        | C::CreateWithExtent(CreateWithExtent { dir, .. })
+        | C::Reserve(ReserveFiles { dir, .. }) => begins_file(*dir),
         C::CreateFile(CreateFile {
             dir,
             name,
@@ -177,7 +175,6 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
                 publishes(*dir, attributes, |new| AccessNeed::Rewrite(*of, new))
             }
         },
-        C::Reserve(ReserveFiles { dir, .. }) => begins_file(*dir),
         C::ReserveName(ReserveName { dir, .. }) => inside(*dir, Change),
         C::Unlink(UnlinkFile { dir, name, .. }) | C::AddName(AddName { dir, name, .. }) => {
             displacing(*dir, [name])

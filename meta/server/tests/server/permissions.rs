@@ -235,7 +235,7 @@ async fn an_identity_takes_over_no_file_and_no_group() {
     switch(&mut c, &me());
     let create = CreateTransient {
         dir,
-        attributes: MINE,
+        attributes: owned(OTHER, TEAM, 0o600), // as when it fills an empty file
         note: String::new(),
     };
     let Ok(ShardReply::Transient(NewTransient { file, cookie })) = c.change(dir, create).await
