@@ -43,8 +43,8 @@ const ENTRIES_BYTES: usize = 2048;
 /// Bytes that are read of `fdinfo`. Position, flags, mount and inode come first and have less than
 /// 100.
 const DESCRIPTOR_BYTES: usize = 256;
-/// Standard input, output and error.
-const STANDARD_MAX: u32 = 2;
+/// Standard output and error. `touch` makes its file the standard input.
+const STANDARD: [u32; 2] = [1, 2];
 /// SIGKILL in a mask of signals, where signal 1 is the lowest bit.
 const SIGKILL_BIT: u64 = 1 << (libc::SIGKILL - 1);
 /// `PF_EXITING` of the kernel's `task_struct.flags`.
@@ -203,7 +203,7 @@ impl ProcessTable {
         }
         let left = match self.descriptors(who.closer, file) {
             DescriptorScan::OfFile(held) => ProcessSearch {
-                finding: CloseFinding::WriterLeft,
+                finding: CloseFinding::DuplicateLeft,
                 redirected: held == HeldAs::Standard,
             },
             DescriptorScan::Others if self.children(who.closer).is_empty() => ProcessSearch {
@@ -223,7 +223,7 @@ impl ProcessTable {
         match self.descriptors(who.closer, file) {
             DescriptorScan::OfFile(held) => {
                 return ProcessSearch {
-                    finding: CloseFinding::WriterLeft,
+                    finding: CloseFinding::DuplicateLeft,
                     redirected: held == HeldAs::Standard,
                 };
             }
@@ -372,7 +372,7 @@ impl ProcessTable {
                 && let Some(mount) = mount_if_writable(info, &file.numbers)
                 && self.is_mount_of(pid, mount, file)
             {
-                return DescriptorScan::OfFile(if descriptor <= STANDARD_MAX {
+                return DescriptorScan::OfFile(if STANDARD.contains(&descriptor) {
                     HeldAs::Standard
                 } else {
                     HeldAs::Otherwise

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 use crate::errno::Errno;
 
-/// Most processes whose closes are remembered. A file with more of them is never dropped.
+/// Most processes out of sight whose closes are remembered. Further closes count as last ones.
 const CLOSERS_MAX: usize = 1024;
 
 /// The process that closes a descriptor, as the kernel identifies its table of descriptors.
@@ -38,6 +38,8 @@ pub enum Access {
 pub struct DescriptorClose {
     /// The process that closed it.
     pub owner: TableOwner,
+    /// The open file that the descriptor belonged to.
+    pub handle: u64,
     /// Whether the closing process had written to the file.
     pub wrote: bool,
     /// What was found out about the closing process and the other descriptors.
@@ -49,7 +51,9 @@ pub struct DescriptorClose {
 pub enum CloseFinding {
     /// A signal is killing the closing process.
     Killed,
-    /// A process that may still write holds a descriptor.
+    /// The closing process holds another descriptor.
+    DuplicateLeft,
+    /// Another process that may still write holds one.
     WriterLeft,
     /// Only processes hold one that inherited it and never used it.
     BystanderLeft,
@@ -87,8 +91,11 @@ pub struct PublicationState {
     writers: u32,
     readers: u32,
     stage: PublicationStage,
-    /// Processes that have closed a descriptor in peace, and were not killed with another one.
-    closers: BTreeMap<TableOwner, PeacefulClose>,
+    /// Whether a process has written, and closed its last descriptor in peace.
+    acknowledged: bool,
+    /// Closes of processes out of sight, by handle. Only a later kill shows that one was not their
+    /// last. The kernel may give the owner of an ended process to a new one.
+    unseen: BTreeMap<(TableOwner, u64), UnseenClose>,
     /// The number of writes so far.
     writes: u64,
     /// Whether a process wrote since the file was last published.
@@ -100,23 +107,23 @@ pub struct PublicationState {
     removed: bool,
 }
 
-/// What a process has closed in peace.
+/// What a process out of sight has closed in peace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct PeacefulClose {
+struct UnseenClose {
     /// Whether it had written content that is not published.
     acknowledges: bool,
-    /// The number of writes before its last close, if the mount cannot see the process.
-    unseen_after: Option<u64>,
-    /// Whether it is out of sight, and closed before any process had written.
+    /// The number of writes before its last close.
+    writes: u64,
+    /// Whether it closed before any process had written.
     before_writes: bool,
 }
 
-impl PeacefulClose {
+impl UnseenClose {
     /// A program makes a file its standard output, closes the first descriptor, and then writes.
     /// For a process out of sight, this order is the only sign. In `echo text >&3`, a shell closes
     /// after its write.
     fn looks_redirected(self, writes: u64) -> bool {
-        self.before_writes || self.unseen_after.is_some_and(|before| before < writes)
+        self.before_writes || self.writes < writes
     }
 }
 
@@ -146,7 +153,8 @@ impl PublicationState {
             writers: 0,
             readers: 0,
             stage,
-            closers: BTreeMap::new(),
+            acknowledged: false,
+            unseen: BTreeMap::new(),
             writes: 0,
             written: false,
             killed: false,
@@ -227,7 +235,10 @@ impl PublicationState {
             CloseFinding::NoneLeft => true,
             // What the writer closed must not wait for a process that does not know of the file.
             CloseFinding::BystanderLeft => closing.wrote,
-            CloseFinding::Killed | CloseFinding::WriterLeft | CloseFinding::Unknown => false,
+            CloseFinding::Killed
+            | CloseFinding::DuplicateLeft
+            | CloseFinding::WriterLeft
+            | CloseFinding::Unknown => false,
         };
         // Others may have closed it as well, with their RELEASE still on its way.
         if last {
@@ -238,19 +249,24 @@ impl PublicationState {
     }
 
     fn note(&mut self, closing: DescriptorClose) {
-        if self.killed {
-            // An earlier close of the same process was not its last.
-            let earlier = self.closers.remove(&closing.owner).unwrap_or_default();
-            self.redirected |= earlier.looks_redirected(self.writes);
-            return;
-        }
-        let is_unseen = closing.finding == CloseFinding::Unknown;
         let acknowledges = closing.wrote && self.is_pending();
-        if (is_unseen || acknowledges) && self.closers.len() < CLOSERS_MAX {
-            let close = self.closers.entry(closing.owner).or_default();
-            close.acknowledges = acknowledges;
-            close.unseen_after = is_unseen.then_some(self.writes);
-            close.before_writes |= is_unseen && !self.written;
+        let key = (closing.owner, closing.handle);
+        match closing.finding {
+            CloseFinding::Killed => {
+                let earlier = self.unseen.remove(&key);
+                self.redirected |= earlier.is_some_and(|close| close.looks_redirected(self.writes));
+            }
+            CloseFinding::DuplicateLeft => {}
+            CloseFinding::Unknown if self.unseen.len() < CLOSERS_MAX => {
+                let close = self.unseen.entry(key).or_default();
+                close.acknowledges = acknowledges;
+                close.writes = self.writes;
+                close.before_writes |= !self.written;
+            }
+            CloseFinding::Unknown
+            | CloseFinding::WriterLeft
+            | CloseFinding::BystanderLeft
+            | CloseFinding::NoneLeft => self.acknowledged |= acknowledges,
         }
     }
 
@@ -263,8 +279,8 @@ impl PublicationState {
         if self.writers > 0 || access == Access::Read {
             return OnRelease::Nothing;
         }
-        let is_acknowledged = self.closers.len() == CLOSERS_MAX
-            || self.closers.values().any(|close| close.acknowledges);
+        let is_acknowledged =
+            self.acknowledged || self.unseen.values().any(|close| close.acknowledges);
         let wanted = !self.killed || is_acknowledged || self.redirected;
         match self.stage {
             PublicationStage::Published => OnRelease::Nothing,
@@ -278,7 +294,8 @@ impl PublicationState {
         if self.stage == PublicationStage::Pending {
             self.stage = PublicationStage::Published;
             self.written = false;
-            let closes = self.closers.values_mut();
+            self.acknowledged = false;
+            let closes = self.unseen.values_mut();
             closes.for_each(|close| close.acknowledges = false);
         }
     }

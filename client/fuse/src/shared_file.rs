@@ -461,7 +461,7 @@ impl SharedFile {
     }
 
     /// FLUSH: tells what to do.
-    pub fn flushed(&self, owner: TableOwner, finding: CloseFinding) -> OnFlush {
+    pub fn flushed(&self, (owner, handle): (TableOwner, u64), finding: CloseFinding) -> OnFlush {
         let mut state = self.state.lock();
         // The kernel does not tell which process changed a mapped page.
         let wrote = state.writers.iter().any(|writer| writer.owner == owner);
@@ -477,6 +477,7 @@ impl SharedFile {
         };
         state.publication.flushed(DescriptorClose {
             owner,
+            handle,
             wrote,
             finding,
         })

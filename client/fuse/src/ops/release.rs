@@ -59,7 +59,10 @@ impl FileSystem {
         let mut search = self.search(file.participants(who.pid), &file).await;
         let seems_last = match search.finding {
             CloseFinding::NoneLeft | CloseFinding::BystanderLeft => true,
-            CloseFinding::Killed | CloseFinding::WriterLeft | CloseFinding::Unknown => false,
+            CloseFinding::Killed
+            | CloseFinding::DuplicateLeft
+            | CloseFinding::WriterLeft
+            | CloseFinding::Unknown => false,
         };
         if seems_last
             && file.is_pending()
@@ -75,7 +78,7 @@ impl FileSystem {
         if search.redirected {
             file.redirected();
         }
-        match file.flushed(owner, search.finding) {
+        match file.flushed((owner, handle), search.finding) {
             OnFlush::Nothing => Ok(()),
             OnFlush::Fail(errno) => Err(errno),
             OnFlush::Publish => self.publish_closed(&file).await,
@@ -116,7 +119,7 @@ impl FileSystem {
         } else {
             CloseFinding::Unknown
         };
-        match file.flushed(owner, finding) {
+        match file.flushed((owner, handle), finding) {
             OnFlush::Fail(errno) => Err(errno),
             OnFlush::Nothing | OnFlush::Publish if killed => Err(Errno::INTR),
             // RELEASE adds the file to the backlog.

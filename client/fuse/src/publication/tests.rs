@@ -13,6 +13,7 @@ fn open() -> PublicationState {
 fn by(owner: TableOwner, finding: CloseFinding) -> DescriptorClose {
     DescriptorClose {
         owner,
+        handle: 0,
         wrote: true,
         finding,
     }
@@ -66,7 +67,7 @@ fn a_killed_writer_leaves_nothing() {
     file.changed();
     // `echo half >&3` closes a duplicate in peace, and the shell lives on.
     assert_eq!(
-        file.flushed(by(SHELL, CloseFinding::WriterLeft)),
+        file.flushed(by(SHELL, CloseFinding::DuplicateLeft)),
         OnFlush::Nothing
     );
     assert_eq!(
@@ -100,8 +101,10 @@ fn a_killed_writer_does_not_take_back_what_another_one_closed() {
     file.changed();
     file.flushed(by(SHELL, CloseFinding::WriterLeft));
     file.changed();
-    file.flushed(by(CHILD, CloseFinding::WriterLeft));
+    file.flushed(by(CHILD, CloseFinding::DuplicateLeft));
     file.flushed(by(CHILD, CloseFinding::Killed));
+    // A new process has got the owner of the first one.
+    file.flushed(by(SHELL, CloseFinding::Killed));
     assert_eq!(file.released(Access::Write), OnRelease::Publish);
 }
 
@@ -204,7 +207,7 @@ fn all_short_histories_keep_the_invariants() {
     for history in 0..EVENTS.pow(6) {
         let mut file = open();
         let (mut pending, mut removed, mut killed) = (true, false, false);
-        let mut peaceful = std::collections::BTreeSet::new();
+        let mut peaceful = false;
         let mut rest = history;
         for _ in 0..6 {
             match rest % EVENTS {
@@ -221,19 +224,22 @@ fn all_short_histories_keep_the_invariants() {
                     let owner = if step < 6 { SHELL } else { CHILD };
                     let finding = [
                         CloseFinding::Killed,
-                        CloseFinding::WriterLeft,
+                        if owner == SHELL {
+                            CloseFinding::DuplicateLeft
+                        } else {
+                            CloseFinding::WriterLeft
+                        },
                         CloseFinding::NoneLeft,
                     ][step as usize % 3];
                     killed = finding == CloseFinding::Killed;
-                    peaceful.remove(&owner);
-                    if !killed && pending && !removed {
-                        peaceful.insert(owner);
+                    if !killed && finding != CloseFinding::DuplicateLeft && pending && !removed {
+                        peaceful = true;
                     }
                     if file.flushed(by(owner, finding)) == OnFlush::Publish {
                         assert!(!killed && pending && !removed, "history {history}");
                         file.published();
                         pending = false;
-                        peaceful.clear();
+                        peaceful = false;
                     }
                 }
             }
@@ -241,7 +247,7 @@ fn all_short_histories_keep_the_invariants() {
         }
         let expected = match (pending, removed) {
             (false, _) => OnRelease::Nothing,
-            (true, false) if !killed || !peaceful.is_empty() => OnRelease::Publish,
+            (true, false) if !killed || peaceful => OnRelease::Publish,
             (true, _) => OnRelease::Discard,
         };
         assert_eq!(file.released(Access::Write), expected, "history {history}");

@@ -63,13 +63,14 @@ impl SharedFile {
             state.xattrs = all.into_iter().map(|one| (one.name, one.value)).collect();
         }
         let Ok(current) = current else { return };
-        let (own, known) = (&mut state.attributes, &state.known);
-        for (own, known, current) in [
-            (&mut own.mode, known.mode, current.mode),
-            (&mut own.uid, known.uid, current.uid),
-            (&mut own.gid, known.gid, current.gid),
+        let (own, known, set) = (&mut state.attributes, &state.known, state.unsent);
+        for (own, known, current, set) in [
+            (&mut own.mode, known.mode, current.mode, set.mode),
+            (&mut own.uid, known.uid, current.uid, set.uid),
+            (&mut own.gid, known.gid, current.gid, set.gid),
         ] {
-            if *own == known {
+            // A write may have cleared a set-id bit.
+            if set.is_none() && *own == known {
                 *own = current;
             }
         }

@@ -277,6 +277,18 @@ assert open('{}').read() == before",
 }
 
 #[test]
+fn touching_a_file_does_not_make_it_a_log() {
+    let m = mounted!();
+    m.run("bash", "echo old > f");
+    let mut child = writer(&m, "f");
+    m.run("bash", "touch f");
+    child.kill().unwrap();
+    child.wait().unwrap();
+    m.settle();
+    assert_eq!(m.text("f").unwrap(), "old\n");
+}
+
+#[test]
 fn killed_writers_leave_nothing() {
     let m = mounted!();
     for (number, signal) in ["KILL", "TERM", "INT", "SEGV", "PIPE", "HUP"]
