@@ -193,7 +193,11 @@ impl FileSystem {
             }
             return Ok(again.then_some(known));
         }
-        let current = self.backend.lookup(&place).await?;
+        let current = match self.backend.lookup(&place).await {
+            // Another client has removed it. With `O_CREAT`, the kernel now creates the file.
+            Err(Errno::NOENT) => return Ok(None),
+            found => found?,
+        };
         if let Some(open) = self.files.get(current.inode) {
             open.expect_opener(who.pid);
             return Ok(None);

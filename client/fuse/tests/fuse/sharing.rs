@@ -274,3 +274,18 @@ os.close(go); assert os.read(done, 1) == b'.'",
     m.settle();
     assert_eq!(m.text("f").unwrap(), "soonlate");
 }
+
+#[test]
+fn a_file_that_another_client_has_just_removed_is_created_again() {
+    // The kernel's cache keeps the name, as it does between the lookup and the open of one call.
+    let m = mounted!(crate::common::Options {
+        cache: std::time::Duration::from_secs(60),
+        ..Default::default()
+    });
+    let other = m.second();
+    fs::write(other.path("f"), "old").unwrap();
+    assert!(m.path("f").exists());
+    fs::remove_file(other.path("f")).unwrap();
+    fs::write(m.path("f"), "new").unwrap();
+    assert_eq!(m.text("f").unwrap(), "new");
+}
