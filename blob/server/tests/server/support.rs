@@ -12,8 +12,8 @@ use eggs_obs::Metrics;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::hello::Secret;
 use eggs_proto::{
-    AdmissionVerdict, BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, MessageKind,
-    ServiceKey, Statement, StorageClass, Time, decode, encode,
+    AdmissionVerdict, BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, FeatureLevel,
+    MessageKind, ServiceKey, Statement, StorageClass, Time, decode, encode,
 };
 use eggs_rpc::{Client, ClientLimits, Credentials, Server, ServerLimits};
 use tokio::task::JoinHandle;
@@ -23,7 +23,7 @@ pub const LONG: Duration = Duration::from_secs(30);
 pub const BLOCK: BlockId = BlockId(0x0102);
 
 pub struct Fixture {
-    _dirs: Vec<tempfile::TempDir>,
+    dirs: Vec<tempfile::TempDir>,
     pub services: Vec<(BlockServiceId, ServiceKey)>,
     pub disks: ServedDisks,
     pub metrics: Metrics,
@@ -39,6 +39,11 @@ pub fn secret() -> Secret {
 }
 
 pub fn fixture() -> Fixture {
+    fixture_at(FeatureLevel::FIRST)
+}
+
+/// In a cluster with this feature level.
+pub fn fixture_at(level: FeatureLevel) -> Fixture {
     let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
     let options = DiskOptions::new(StorageClass::Hdd, FailureDomainId(0));
     let disks: Vec<_> = dirs
@@ -54,6 +59,7 @@ pub fn fixture() -> Fixture {
     let table = BlockMetrics::register(&metrics);
     let service = BlockService::new(disks.clone(), table, ServiceLimits::default());
     service.admit_restricted(|_| (AdmissionVerdict::Accepted, Default::default()));
+    service.follow_level(move || level);
     let listen = SocketAddr::from(([127, 0, 0, 1], 0));
     let credentials = Credentials::server(secret());
     let limits = ServerLimits {
@@ -64,7 +70,7 @@ pub fn fixture() -> Fixture {
     let (address, stop) = (server.local_addr(), CancellationToken::new());
     let client = Credentials::client(secret().derive_client());
     Fixture {
-        _dirs: dirs,
+        dirs,
         services,
         disks,
         metrics,
@@ -149,7 +155,7 @@ impl Fixture {
 
     /// Where a disk is.
     pub fn path(&self, disk: usize) -> &Path {
-        self._dirs[disk].path()
+        self.dirs[disk].path()
     }
 
     pub async fn finish(self) {
