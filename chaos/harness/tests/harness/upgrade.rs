@@ -219,7 +219,10 @@ impl UpgradedCluster {
             eventually(BOUND, || {
                 let text = fs::read_to_string(&log)?;
                 let news = text.get(before..).unwrap_or_default();
-                let told = news.lines().find(|line| line.contains("install "));
+                // Version 0.1 meets a disk with packs before it asks for the level.
+                let refuses =
+                    |line: &&str| line.contains("install ") || line.contains("has format version");
+                let told = news.lines().find(refuses);
                 println!(
                     "{name}: {}",
                     told.context("the older program is not refused")?
