@@ -50,7 +50,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
         ..ServerLimits::default()
     };
     let server = Server::bind(args.listen, credentials.clone(), limits, service.clone())?
-        .encrypting(args.encryption);
+        .encrypting(args.encryption.for_messages(eggs_proto::MessageKind::Block));
     let mut http_address = None;
     if let Some(address) = args.http {
         let http = HttpServer::bind(address).await?;

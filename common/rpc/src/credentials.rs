@@ -139,8 +139,8 @@ impl Credentials {
         Ok(Self::read(path, role)?.encrypting(wanted.unwrap_or_default()))
     }
 
-    /// With [`Encryption::Required`], this process opens only encrypted connections. Otherwise each
-    /// server decides.
+    /// With [`Encryption::Required`], this process opens only encrypted connections. With
+    /// [`Encryption::Metadata`], block servers decide. Otherwise each server decides.
     #[must_use]
     pub const fn encrypting(mut self, encryption: Encryption) -> Self {
         self.encryption = encryption;

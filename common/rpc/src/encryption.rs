@@ -12,6 +12,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::{Arc, LazyLock};
 
+use eggs_proto::MessageKind;
 use eggs_proto::hello::Nonces;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ClientConfig, Resumption};
@@ -44,7 +45,7 @@ const ED25519_PREFIX: [u8; 16] = [
 pub(crate) type EncryptedStream = TlsStream<BufReader<TcpStream>>;
 
 /// Which connections a server encrypts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Encryption {
     /// None, unless the peer requires it.
     Off,
@@ -53,11 +54,13 @@ pub enum Encryption {
     Network,
     /// All. The server refuses peers that cannot. Clients can require it, too.
     Required,
+    /// Like `Required`, except to block servers: there like `Off`.
+    Metadata,
 }
 
 /// Not a choice of [`Encryption`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("use off, network or required")]
+#[error("use off, network, metadata or required")]
 pub struct BadEncryption;
 
 impl FromStr for Encryption {
@@ -68,6 +71,7 @@ impl FromStr for Encryption {
             "off" => Ok(Self::Off),
             "network" => Ok(Self::Network),
             "required" => Ok(Self::Required),
+            "metadata" => Ok(Self::Metadata),
             _ => Err(BadEncryption),
         }
     }
@@ -79,6 +83,7 @@ impl fmt::Display for Encryption {
             Self::Off => "off",
             Self::Network => "network",
             Self::Required => "required",
+            Self::Metadata => "metadata",
         })
     }
 }
@@ -92,12 +97,22 @@ pub(crate) enum EncryptionWish {
 }
 
 impl Encryption {
+    /// Returns the choice for connections that carry only messages of this kind.
+    #[must_use]
+    pub fn for_messages(self, kind: MessageKind) -> Self {
+        match self {
+            Self::Metadata if kind == MessageKind::Block => Self::Off,
+            Self::Metadata => Self::Required,
+            Self::Off | Self::Network | Self::Required => self,
+        }
+    }
+
     /// Returns what the server wants for a connection from `peer`.
     pub(crate) fn wish(self, peer: IpAddr) -> EncryptionWish {
         match self {
             Self::Network if !peer.to_canonical().is_loopback() => EncryptionWish::IfPossible,
             Self::Off | Self::Network => EncryptionWish::Plain,
-            Self::Required => EncryptionWish::Required,
+            Self::Required | Self::Metadata => EncryptionWish::Required,
         }
     }
 }

@@ -82,7 +82,10 @@ pub(crate) async fn connect(
     let mut connection = HandshakeConnection::new(transport::split_plain(stream));
     let (role, secret) = (credentials.role(), credentials.own_secret());
     let connecting = nonce()?;
-    let insists = credentials.encryption == Encryption::Required;
+    let insists = matches!(
+        credentials.encryption,
+        Encryption::Required | Encryption::Metadata
+    );
     let hello = Hello {
         version_min: if insists {
             HELLO_VERSION_ENCRYPTED

@@ -53,8 +53,9 @@ pub struct ServerArgs {
     /// File with the cluster secret
     #[arg(long)]
     pub secret_file: PathBuf,
-    /// Connections to encrypt: `off`, `network` (those from other hosts, if the client can) or
-    /// `required` (all; the kernel client is refused)
+    /// Connections to encrypt: `off`, `network` (those from other hosts, if the client can),
+    /// `required` (all; the kernel client is refused) or `metadata` (all but those to
+    /// block servers)
     #[arg(long, value_name = "WHICH", env = "EGGS_ENCRYPTION", default_value_t)]
     pub encryption: Encryption,
     /// Address for /metrics and /health

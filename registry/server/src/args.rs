@@ -63,8 +63,9 @@ pub struct Args {
     /// File with the cluster secret, readable by its owner only.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
-    /// Connections to encrypt: `off`, `network` (those from other hosts, if the client can) or
-    /// `required` (all; the kernel client is refused).
+    /// Connections to encrypt: `off`, `network` (those from other hosts, if the client can),
+    /// `required` (all; the kernel client is refused) or `metadata` (all but those to
+    /// block servers).
     #[arg(long, value_name = "WHICH", env = "EGGS_ENCRYPTION", default_value_t)]
     encryption: Encryption,
     /// Name of the cluster, for people.

@@ -21,7 +21,9 @@ use tokio::time::{Instant, timeout_at};
 use crate::filled_reply::ReceivedReply;
 use crate::limits::ms;
 use crate::trace_prefix::TracePrefix;
-use crate::{ClientLimits, Credentials, Delivery, FilledReply, Payload, Reply, RpcError};
+use crate::{
+    ClientLimits, Credentials, Delivery, Encryption, FilledReply, Payload, Reply, RpcError,
+};
 use connection::{CallRequest, ClientConnection};
 use pooled_connection::PooledConnection;
 
@@ -40,13 +42,22 @@ struct ConnectionPool {
     config: Arc<ConnectionConfig>,
     /// Never shrinks. Addresses come from the cluster map, and an entry without connections is
     /// small.
-    addresses: RwLock<HashMap<SocketAddr, Arc<AddressPool>>>,
+    addresses: RwLock<HashMap<Destination, Arc<AddressPool>>>,
     calls: AtomicU64,
+}
+
+/// Requests that need encryption never share a connection with those that do not.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct Destination {
+    address: SocketAddr,
+    encryption: Encryption,
 }
 
 /// Settings of all connections.
 struct ConnectionConfig {
     credentials: RwLock<Credentials>,
+    /// That of the first credentials.
+    encryption: Encryption,
     program: String,
     limits: ClientLimits,
 }
@@ -67,6 +78,7 @@ impl Client {
     /// Creates a client without any connection. `program` appears in the servers' logs.
     pub fn new(credentials: Credentials, program: &str, limits: ClientLimits) -> Self {
         let config = Arc::new(ConnectionConfig {
+            encryption: credentials.encryption,
             credentials: RwLock::new(credentials),
             program: program.to_owned(),
             limits,
@@ -87,8 +99,8 @@ impl Client {
 
     /// Replaces the credentials for new connections. Open ones stay, and so does the encryption.
     pub fn set_credentials(&self, credentials: Credentials) {
-        let mut current = self.pool.config.credentials.write();
-        *current = credentials.encrypting(current.encryption);
+        let config = &self.pool.config;
+        *config.credentials.write() = credentials.encrypting(config.encryption);
     }
 
     /// Returns the number of calls by this client and its clones, including failed ones.
@@ -156,7 +168,10 @@ impl Client {
             return Err(RpcError::TooLarge { body, payload });
         }
         self.pool.calls.fetch_add(1, Ordering::Relaxed);
-        let pooled = self.pool.connection(address);
+        let pooled = self.pool.connection(Destination {
+            address,
+            encryption: self.pool.config.encryption.for_messages(request.kind),
+        });
         let connection = match pooled.open() {
             Some(connection) => connection,
             None => {
@@ -211,16 +226,16 @@ fn deadline(timeout: Duration) -> Instant {
 }
 
 impl ConnectionPool {
-    fn connection(&self, address: SocketAddr) -> Arc<PooledConnection> {
+    fn connection(&self, to: Destination) -> Arc<PooledConnection> {
         let known = {
             let addresses = self.addresses.read();
-            addresses.get(&address).cloned()
+            addresses.get(&to).cloned()
         };
         let connections = known.unwrap_or_else(|| {
             let mut addresses = self.addresses.write();
             let connections = addresses
-                .entry(address)
-                .or_insert_with(|| Arc::new(AddressPool::new(&self.config, address)));
+                .entry(to)
+                .or_insert_with(|| Arc::new(AddressPool::new(&self.config, to)));
             connections.clone()
         });
         connections.pick()
@@ -240,9 +255,9 @@ impl Drop for ConnectionPool {
 }
 
 impl AddressPool {
-    fn new(config: &Arc<ConnectionConfig>, address: SocketAddr) -> Self {
+    fn new(config: &Arc<ConnectionConfig>, to: Destination) -> Self {
         let count = config.limits.connections_per_address.max(1);
-        let pooled = || Arc::new(PooledConnection::new(config.clone(), address));
+        let pooled = || Arc::new(PooledConnection::new(config.clone(), to));
         Self {
             connections: std::iter::repeat_with(pooled).take(count).collect(),
             next: AtomicUsize::new(0),

@@ -11,12 +11,12 @@ use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
-use super::ConnectionConfig;
 use super::connection::ClientConnection;
+use super::{ConnectionConfig, Destination};
 use crate::frame_reader::ReadError;
 use crate::handshake::{self, HandshakeError};
 use crate::limits::ms;
-use crate::{RpcError, socket};
+use crate::{Encryption, RpcError, socket};
 
 type SharedAttempt = Shared<BoxFuture<'static, Result<Arc<ClientConnection>, RpcError>>>;
 
@@ -31,14 +31,16 @@ enum ConnectionState {
 pub(super) struct PooledConnection {
     config: Arc<ConnectionConfig>,
     address: SocketAddr,
+    encryption: Encryption,
     state: Mutex<ConnectionState>,
 }
 
 impl PooledConnection {
-    pub(super) const fn new(config: Arc<ConnectionConfig>, address: SocketAddr) -> Self {
+    pub(super) const fn new(config: Arc<ConnectionConfig>, to: Destination) -> Self {
         Self {
             config,
-            address,
+            address: to.address,
+            encryption: to.encryption,
             state: Mutex::new(ConnectionState::Empty),
         }
     }
@@ -143,7 +145,7 @@ impl PooledConnection {
         let ConnectionConfig {
             program, limits, ..
         } = &*self.config;
-        let credentials = self.config.credentials();
+        let credentials = self.config.credentials().encrypting(self.encryption);
         let connection = handshake::connect(stream, &credentials, program).await?;
         Ok(ClientConnection::start(self.address, connection, limits))
     }

@@ -169,3 +169,18 @@ async fn a_client_that_requires_it_sends_nothing_in_the_clear() {
         assert!(!heard.load(Ordering::SeqCst));
     }
 }
+
+#[tokio::test]
+async fn a_client_that_encrypts_metadata_sends_only_blocks_in_the_clear() {
+    let server = serve_encrypting(Encryption::Off);
+    let credentials = client(ClientLimits::default()).credentials();
+    let credentials = credentials.encrypting(Encryption::Metadata);
+    let client = eggs_rpc::Client::new(credentials, "test", ClientLimits::default());
+    let (between, heard) = eavesdrop(server.address, |_, _| {}).await;
+    ask(&client, between, LONG, "echo").await.unwrap(); // opens a connection in the clear
+    for (kind, is_heard) in [(MessageKind::Shard, false), (MessageKind::Block, true)] {
+        let call = client.call(between, kind, LONG, SECRET_TEXT.into(), made(0));
+        call.await.unwrap();
+        assert_eq!(heard.load(Ordering::SeqCst), is_heard, "{kind:?}");
+    }
+}
