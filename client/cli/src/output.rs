@@ -1,10 +1,13 @@
 //! Writes to standard output. A closed pipe is no error.
 
-use std::io::{self, BufWriter, Stdout, Write as _};
+use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
 
+use indicatif::ProgressBar;
+use rustix::fs::FileType;
 use serde_json::Value;
 
 use crate::failure::VerbFailure;
+use crate::progress;
 
 /// Text or JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,18 +18,40 @@ pub(crate) enum OutputFormat {
 
 pub(crate) struct VerbOutput {
     stdout: BufWriter<Stdout>,
+    /// A bar that shares the terminal with the lines.
+    bar: Option<ProgressBar>,
 }
 
 impl VerbOutput {
     pub(crate) fn new() -> Self {
         Self {
             stdout: BufWriter::with_capacity(64 << 10, io::stdout()),
+            bar: None,
         }
+    }
+
+    /// For the results of a long search, with a bar that counts the searched names. A terminal gets
+    /// each line at once. With a pipe the bar is hidden: the next program may use the terminal.
+    pub(crate) fn searching() -> (Self, ProgressBar) {
+        let (mut output, stdout) = (Self::new(), io::stdout());
+        let kind = rustix::fs::fstat(&stdout).map(|stat| FileType::from_raw_mode(stat.st_mode));
+        if kind == Ok(FileType::Fifo) {
+            return (output, ProgressBar::hidden());
+        }
+        let bar = progress::search_bar();
+        output.bar = stdout.is_terminal().then(|| bar.clone());
+        (output, bar)
     }
 
     pub(crate) fn line(&mut self, line: impl AsRef<[u8]>) -> Result<(), VerbFailure> {
         self.bytes(line.as_ref())?;
-        self.bytes(b"\n")
+        self.bytes(b"\n")?;
+        match &self.bar {
+            Some(bar) => bar
+                .suspend(|| self.stdout.flush())
+                .map_err(|error| failed(&error)),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn lines(&mut self, lines: &[String]) -> Result<(), VerbFailure> {

@@ -25,6 +25,11 @@ pub(crate) fn count_bar(what: &'static str, total: u64) -> ProgressBar {
     styled(ProgressBar::new(total), TEMPLATE).with_message(what)
 }
 
+/// Shows how many names a search has seen.
+pub(crate) fn search_bar() -> ProgressBar {
+    styled(ProgressBar::no_length(), "{human_pos} names in {elapsed}")
+}
+
 /// Dropping the bar removes it from the terminal.
 pub(crate) fn styled(bar: ProgressBar, template: &str) -> ProgressBar {
     let style = ProgressStyle::with_template(template).expect("the templates are valid");
@@ -44,6 +49,7 @@ mod tests {
             (copy_bar("a".into(), Some(4 << 20)), "25% of 4.00 MiB"),
             (copy_bar("a".into(), None), "a: 1.00 MiB"),
             (count_bar("files", 4 << 20), "1048576 of 4194304"),
+            (search_bar(), "1,048,576 names"),
         ] {
             let terminal = InMemoryTerm::new(10, 120);
             bar.set_draw_target(ProgressDrawTarget::term_like(Box::new(terminal.clone())));

@@ -59,9 +59,10 @@ pub(crate) async fn run(
         .strip_suffix(b"/")
         .unwrap_or(path.as_bytes());
     let failed = |error| VerbFailure::remote("list", show(path), &error);
-    let mut output = VerbOutput::new();
+    let (mut output, bar) = VerbOutput::searching();
     let mut walk = context.client.walk_tree(top.inode);
     while let Some(entry) = walk.next().await.map_err(failed)? {
+        bar.inc(1);
         if !wanted.fits_without_attributes(&entry) {
             continue;
         }

@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 
 use eggs_proto::{InodeId, InodeKind, LIST_ENTRIES_MAX, shard::ListEntry};
 use futures::future::BoxFuture;
+use indicatif::ProgressBar;
 use serde_json::json;
 
 use crate::context::{VerbContext, show, show_name};
@@ -18,6 +19,7 @@ const SORTED_MAX: usize = 100_000;
 struct TreeDrawing<'a> {
     context: &'a VerbContext,
     output: VerbOutput,
+    bar: ProgressBar,
     depth: u32,
     directories: u64,
     files: u64,
@@ -30,9 +32,11 @@ pub(crate) async fn run(
     depth: u32,
 ) -> Result<ExitStatus, VerbFailure> {
     let top = context.directory(path, "list").await?;
+    let (output, bar) = VerbOutput::searching();
     let mut drawing = TreeDrawing {
         context,
-        output: VerbOutput::new(),
+        output,
+        bar,
         depth,
         directories: 0,
         files: 0,
@@ -78,6 +82,7 @@ impl TreeDrawing<'_> {
                 let page = page.map_err(|error| VerbFailure::remote("list", &path, &error))?;
                 after = page.cursor();
                 let more = page.more;
+                self.bar.inc(page.entries.len() as u64);
                 listed.extend(page.entries);
                 if more && listed.len() < SORTED_MAX {
                     continue;
