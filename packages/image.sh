@@ -30,5 +30,10 @@ umoci insert --image "$image" "$work/programs" / # a layer of its own: the one b
 umoci config --image "$image" --config.cmd eggscli --config.cmd --help \
     --config.env PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 umoci gc --layout "$work/image"
+# Each program has to start with nothing but the image around it.
+umoci unpack --image "$image" "$work/bundle" >/dev/null
+for program in "$work"/programs/usr/bin/eggs*; do
+    chroot "$work/bundle/rootfs" "/usr/bin/${program##*/}" --version >/dev/null
+done
 tar -cf "$out/eggsfs-$version.oci.tar" -C "$work/image" .
 ls "$out/eggsfs-$version.oci.tar"
