@@ -1106,6 +1106,11 @@ void wire_get_age_policy(struct eggs_reader *r, struct wire_age_policy *v)
 	wire_get_option_u64(r, &v->hdd_after_ms);
 }
 
+void wire_get_edit_policy(struct eggs_reader *r, struct wire_edit_policy *v)
+{
+	v->allowed = eggs_get_bool(r);
+}
+
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1127,6 +1132,9 @@ void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 		break;
 	case wire_policy_is_age:
 		wire_get_age_policy(r, &v->age);
+		break;
+	case wire_policy_is_edit:
+		wire_get_edit_policy(r, &v->edit);
 		break;
 	default:
 		eggs_reader_fail(r);

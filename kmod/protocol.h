@@ -665,6 +665,7 @@ enum {
 	wire_shard_change_is_report_references = 48,
 	wire_shard_change_is_settle_references = 49,
 	wire_shard_change_is_assign_to_hdd = 50,
+	wire_shard_change_is_lock_name = 51,
 };
 
 struct wire_shard_change {
@@ -1036,6 +1037,11 @@ struct wire_age_policy {
 };
 void wire_get_age_policy(struct eggs_reader *r, struct wire_age_policy *v);
 
+struct wire_edit_policy {
+	bool allowed;
+};
+void wire_get_edit_policy(struct eggs_reader *r, struct wire_edit_policy *v);
+
 enum {
 	wire_policy_is_snapshot = 0,
 	wire_policy_is_extent = 1,
@@ -1043,6 +1049,7 @@ enum {
 	wire_policy_is_stripe = 3,
 	wire_policy_is_inlined = 4,
 	wire_policy_is_age = 5,
+	wire_policy_is_edit = 6,
 };
 
 struct wire_policy {
@@ -1054,6 +1061,7 @@ struct wire_policy {
 		struct wire_stripe_policy stripe;
 		struct wire_inline_policy inlined;
 		struct wire_age_policy age;
+		struct wire_edit_policy edit;
 	};
 };
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v);

@@ -413,6 +413,7 @@ pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
         "AssignToHdd",
         "all disks are flash: a process test moves files",
     ),
+    ("LockName", "no other change looks at locks: chaos/model"),
 ];
 
 #[cfg(test)]

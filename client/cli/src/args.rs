@@ -758,6 +758,11 @@ pub enum PolicyValue {
         #[arg(long, value_name = "AGE", value_parser = parse_age)]
         after: RetentionTime,
     },
+    /// Whether mounts let programs change files.
+    Edit {
+        /// With `on`, a change makes a new version.
+        state: crate::format::policy::EditState,
+    },
     /// Data bytes of one stripe.
     Stripe {
         /// As in 1M.

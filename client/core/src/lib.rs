@@ -127,8 +127,8 @@ pub use error::{ClientError, ClosedReason};
 pub use fsck::{Checked, FsckReport, FsckScope};
 pub use heal::{ExtentHealing, HealAction, HealEvent, Healed};
 pub use namespace::{
-    ClassStatistics, Intent, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry, TreeOptions,
-    TreeWalk, Undeleted,
+    ClassStatistics, Intent, NameLock, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry,
+    TreeOptions, TreeWalk, Undeleted,
 };
 pub use path::{FollowLast, NewEntry, OldEntry, Resolved, Versions};
 pub use read::{FileReader, RebuiltBlock, Sought};

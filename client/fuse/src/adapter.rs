@@ -29,7 +29,7 @@ use crate::attr::{file_attr, file_type, inode, new_time, node};
 use crate::backend::{ListDetail, RenameRequest};
 use crate::directory::DirectoryItem;
 use crate::errno::Errno;
-use crate::file_locks::LockKind;
+use crate::file_locks::lock_kind;
 use crate::file_system::{Caller, FileSystem};
 use crate::interrupts::RequestInterrupts;
 use crate::mount_request::{MountOperation, MountRequest};
@@ -141,7 +141,7 @@ impl Filesystem for FuseAdapter {
         atime: Option<TimeOrNow>,
         mtime: Option<TimeOrNow>,
         _ctime: Option<SystemTime>,
-        _fh: Option<FileHandle>,
+        fh: Option<FileHandle>,
         _crtime: Option<SystemTime>,
         _chgtime: Option<SystemTime>,
         _bkuptime: Option<SystemTime>,
@@ -159,7 +159,12 @@ impl Filesystem for FuseAdapter {
             mtime: mtime.map(new_time),
             atime: atime.map(new_time),
         };
-        let change = SetattrRequest { size, attributes };
+        let handle = fh.map(|fh| fh.0);
+        let change = SetattrRequest {
+            size,
+            handle,
+            attributes,
+        };
         let cache = self.fs.settings.cache;
         self.later(request, &[inode], |fs| async move {
             match fs.setattr(caller, inode, change).await {
@@ -460,6 +465,7 @@ impl Filesystem for FuseAdapter {
             if let Some(ending) = ending {
                 fs.finish(ending).await;
             }
+            let _ = fs.unlock_in_cluster(fh.0).await; // no process waits for the result
             reply.ok();
         });
     }
@@ -477,7 +483,7 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::of_file(MountOperation::Flock, req, fh);
         let inode = take!(inode(ino), reply);
-        let kind = take!(LockKind::of_type(typ), reply);
+        let kind = take!(lock_kind(typ), reply);
         let waits_until = sleep.then(|| self.interrupts.watch_signals(req));
         self.at_once(request, &[], |fs| async move {
             answer_empty(reply, fs.flock((inode, fh.0), kind, waits_until).await);

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use eggs_client::Sought;
-use eggs_proto::shard::{DirectoryCursor, ListEntry, Replace};
+use eggs_client::{NameLock, Sought};
+use eggs_proto::shard::{DirectoryCursor, ListEntry, LockKind, Replace};
 use eggs_proto::{
     AttributeChange, Attributes, InodeId, Name, NewAttributes, Xattr, XattrMode, XattrName,
 };
@@ -91,6 +91,17 @@ pub trait StorageBackend: Send + Sync + 'static {
     /// The same for a free name. No other client can take it until the hold ends. Returns false if
     /// the name may be in use: then nothing is held.
     async fn hold_free_name(&self, place: &EntryName, hold: NameHold) -> bool;
+    /// A file has lost a name. Returns false if it was removed or replaced there, and true if it
+    /// may have moved or have other names.
+    async fn may_have_name(&self, lost: &EntryName, inode: InodeId) -> FsResult<bool>;
+    /// Takes an advisory lock against other clients; `None` if one of them has it.
+    async fn try_lock(&self, _place: EntryName, _kind: LockKind) -> FsResult<Option<NameLock>> {
+        Err(Errno::NOLCK)
+    }
+    /// Returns true if the policy of a directory lets programs change its files.
+    async fn allows_edits(&self, _dir: InodeId) -> FsResult<bool> {
+        Ok(false)
+    }
     /// Refuses if a quota lets no file with content into a directory.
     async fn check_quota(&self, _dir: InodeId) -> FsResult<()> {
         Ok(())

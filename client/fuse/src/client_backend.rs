@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use eggs_client::{Client, ClientError, FileReader, FileWriter, Publication, RenameEntry, Sought};
+use eggs_client::{
+    Client, ClientError, FileReader, FileWriter, NameLock, Publication, RenameEntry, Sought,
+};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::LockKind;
 use eggs_proto::{
-    AttributeChange, Attributes, InodeId, Name, NewAttributes, QuotaCharge, Refusal, Xattr,
+    AttributeChange, Attributes, InodeId, Name, NewAttributes, QuotaCharge, Refusal, Time, Xattr,
     XattrMode, XattrName, shard,
 };
 
@@ -20,6 +23,9 @@ use crate::backend::{
 };
 use crate::errno::{Errno, FsResult};
 use crate::mount_metrics;
+
+/// Old versions of a name that the mount reads to learn what became of a file.
+const SEARCHED_VERSIONS: u32 = 256;
 
 /// A cluster.
 ///
@@ -299,6 +305,52 @@ impl StorageBackend for Cluster {
             drop(ended);
         }
         held.is_ok()
+    }
+
+    async fn may_have_name(&self, lost: &EntryName, inode: InodeId) -> FsResult<bool> {
+        let EntryName { dir, name } = self.place(lost);
+        let search = async {
+            // No name of a file is older than the file.
+            let created = self.client.stat(inode).await?.created;
+            let created_ms = u64::try_from(created.0 / 1_000_000).unwrap_or(0);
+            let after = shard::SnapshotKey {
+                hash: name.hash_in(dir),
+                name,
+                created: Time(created_ms.saturating_sub(1)),
+            };
+            self.client
+                .snapshots(dir, Some(after), SEARCHED_VERSIONS)
+                .await
+        };
+        match search.await {
+            Ok(page) => Ok(!page
+                .snapshots
+                .iter()
+                .any(|old| old.inode == inode && old.owned)),
+            Err(ClientError::Refused(Refusal::NotFound)) => Ok(false),
+            Err(ClientError::Refused(Refusal::Denied(_))) => Ok(true),
+            Err(error) => Err(told(error)),
+        }
+    }
+
+    async fn try_lock(&self, place: EntryName, kind: LockKind) -> FsResult<Option<NameLock>> {
+        let taken = self.client.try_lock(self.place(&place), kind).await;
+        taken.map_err(|error| {
+            let remedy = match error {
+                ClientError::Refused(Refusal::Unsupported) => ": run `eggscli upgrade finish`",
+                _ => "",
+            };
+            tracing::warn!(name = %place.name, %error, "cannot take a lock{remedy}");
+            Errno::NOLCK
+        })
+    }
+
+    async fn allows_edits(&self, dir: InodeId) -> FsResult<bool> {
+        match self.client.policies(self.inside(dir)).await {
+            Ok(policies) => Ok(policies.edit.allowed),
+            Err(ClientError::Refused(Refusal::NotFound)) => Ok(false),
+            Err(error) => Err(told(error)),
+        }
     }
 
     async fn check_quota(&self, dir: InodeId) -> FsResult<()> {

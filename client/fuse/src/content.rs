@@ -352,6 +352,14 @@ impl FileContent {
         writer.claim(&name).await
     }
 
+    /// Frees the name that the transient file has reserved, if there is one.
+    pub async fn end_claim(&mut self) -> FsResult<()> {
+        if std::mem::take(&mut self.claimed) {
+            self.protect_directory().await?; // a file reserves only one name
+        }
+        Ok(())
+    }
+
     /// The file is going to appear under another name, which has to be free. No other client can
     /// take it meanwhile.
     pub async fn claim(&mut self, place: &EntryName) -> FsResult<()> {

@@ -46,6 +46,8 @@ impl Errno {
     pub const RANGE: Self = Self(libc::ERANGE);
     /// Published content never changes.
     pub const ROFS: Self = Self(libc::EROFS);
+    /// A lock cannot be had, or was lost.
+    pub const NOLCK: Self = Self(libc::ENOLCK);
     /// Not empty.
     pub const NOTEMPTY: Self = Self(libc::ENOTEMPTY);
     /// Not supported.

@@ -9,30 +9,31 @@
 use std::collections::HashMap;
 use std::pin::pin;
 
+use eggs_client::NameLock;
 use eggs_proto::InodeId;
+use eggs_proto::shard::LockKind;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use crate::errno::{Errno, FsResult};
 
-/// The kind of a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LockKind {
-    /// `LOCK_SH`.
-    Shared,
-    /// `LOCK_EX`.
-    Exclusive,
+/// Which processes a lock excludes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum FlockScope {
+    /// Those of this mount.
+    #[default]
+    Mount,
+    /// Also those of other mounts with this choice.
+    Cluster,
 }
 
-impl LockKind {
-    /// Reads the `l_type` of a request; `None` for `F_UNLCK`.
-    pub const fn of_type(kind: i32) -> FsResult<Option<Self>> {
-        match kind {
-            libc::F_RDLCK => Ok(Some(Self::Shared)),
-            libc::F_WRLCK => Ok(Some(Self::Exclusive)),
-            libc::F_UNLCK => Ok(None),
-            _ => Err(Errno::INVAL),
-        }
+/// Reads the `l_type` of a request; `None` for `F_UNLCK`.
+pub const fn lock_kind(kind: i32) -> FsResult<Option<LockKind>> {
+    match kind {
+        libc::F_RDLCK => Ok(Some(LockKind::Shared)),
+        libc::F_WRLCK => Ok(Some(LockKind::Exclusive)),
+        libc::F_UNLCK => Ok(None),
+        _ => Err(Errno::INVAL),
     }
 }
 
@@ -52,6 +53,8 @@ pub struct LockRequest {
 pub struct FileLocks {
     table: Mutex<LockTable>,
     freed: Notify,
+    /// By handle.
+    in_cluster: Mutex<HashMap<u64, (LockKind, NameLock)>>,
 }
 
 #[derive(Debug, Default)]
@@ -104,7 +107,23 @@ impl FileLocks {
         }
     }
 
-    /// Ends the lock of a handle, if it has one.
+    /// Notes that the lock of a handle also excludes other mounts.
+    pub fn add_cluster_lock(&self, request: LockRequest, lock: NameLock) {
+        let held = (request.kind, lock);
+        self.in_cluster.lock().insert(request.handle, held);
+    }
+
+    /// The kind of the lock by which a handle excludes other mounts.
+    pub fn kind_in_cluster(&self, handle: u64) -> Option<LockKind> {
+        self.in_cluster.lock().get(&handle).map(|(kind, _)| *kind)
+    }
+
+    /// Removes that lock from the table. It lasts until the caller ends it.
+    pub fn take_cluster_lock(&self, handle: u64) -> Option<NameLock> {
+        self.in_cluster.lock().remove(&handle).map(|(_, lock)| lock)
+    }
+
+    /// Ends the lock of a handle within this mount, if it has one.
     pub fn unlock(&self, handle: u64) {
         if self.table.lock().remove(handle) {
             self.freed.notify_waiters();

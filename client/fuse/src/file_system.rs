@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 
 use crate::backend::StorageBackend;
 use crate::backlog::PublishBacklog;
-use crate::file_locks::FileLocks;
+use crate::errno::FsResult;
+use crate::file_locks::{FileLocks, FlockScope};
 use crate::groups::InheritedGroups;
 use crate::handles::HandleTable;
 use crate::lookup_cache::LookupCache;
@@ -33,8 +34,10 @@ pub struct MountSettings {
     /// How long the kernel may use attributes and names without asking; zero for linearizable
     /// reads.
     pub cache: Duration,
-    /// Whether published files can be edited: closing one makes a new version.
+    /// Whether published files can be edited, whatever the policies of their directories say.
     pub edit: bool,
+    /// Which processes `flock(2)` excludes.
+    pub flock: FlockScope,
     /// Whether `close` of a small file returns before the cluster has stored it.
     pub write_behind: bool,
     /// Whether programs see inode numbers of 32 bits, which are not unique.
@@ -127,6 +130,11 @@ impl FileSystem {
     /// The device of this mount, once it is mounted.
     pub(crate) fn device(&self) -> Option<Arc<str>> {
         self.device.get().cloned()
+    }
+
+    /// Returns true if programs may change the published files of a directory.
+    pub(crate) async fn may_edit(&self, dir: InodeId) -> FsResult<bool> {
+        Ok(self.settings.edit || self.backend.allows_edits(dir).await?)
     }
 
     /// Number of files that are open for writing.

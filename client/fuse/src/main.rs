@@ -11,6 +11,7 @@ use clap::Parser;
 use eggs_client::{Client, ClientConfig, ReadCache, ReadFrom, parse_size};
 use eggs_fuse::cache_metrics::{CacheMetrics, show_cache};
 use eggs_fuse::client_backend::Cluster;
+use eggs_fuse::file_locks::FlockScope;
 use eggs_fuse::mount::{Access, mount};
 use eggs_fuse::{FileSystem, MountSettings, mount_metrics};
 use eggs_obs::http::{HttpServer, routes};
@@ -56,9 +57,13 @@ struct Arguments {
     #[arg(long, default_value_t = 0)]
     cache_ms: u64,
     /// Let programs change published files: closing one makes a new version, and the old one stays
-    /// as a snapshot
+    /// as a snapshot. The policy `edit` does the same for one directory
     #[arg(long)]
     edit: bool,
+    /// Which processes `flock` excludes. With `cluster`, each lock costs two commits, and a dead
+    /// host keeps its locks for 90 seconds
+    #[arg(long, value_enum, default_value_t)]
+    flock: FlockScope,
     /// Let `close` of a small file return before the cluster has stored it. `fsync` waits, and
     /// reports errors
     #[arg(long)]
@@ -122,6 +127,12 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
 }
 
 async fn serve(arguments: Arguments) -> anyhow::Result<()> {
+    if arguments.write_behind && arguments.flock == FlockScope::Cluster {
+        bail!(
+            "--write-behind would store files after their lock has passed to another host: \
+             leave it out, or --flock cluster"
+        );
+    }
     let stop = shutdown_signal().context("wait for signals")?;
     let health = Health::default();
     let metrics = Metrics::new("eggsfuse");
@@ -145,6 +156,7 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
     let settings = MountSettings {
         cache: Duration::from_millis(arguments.cache_ms),
         edit: arguments.edit,
+        flock: arguments.flock,
         write_behind: arguments.write_behind,
         inode32: arguments.inode32,
         spool_dir: Arc::from(arguments.spool_dir.as_path()),

@@ -1,8 +1,8 @@
 //! Under which names the kernel knows an inode.
 //!
 //! The kernel opens and truncates by inode number alone, but replacing a file needs its name. The
-//! kernel looked that up before. A file with several names is replaced under the one that was
-//! looked up last.
+//! kernel looked that up before. A file with several names is replaced under the one that its
+//! thread looked up ([`crate::reopening`]), or else under the one that was looked up last.
 //!
 //! **Invariant:** an entry lives as long as the kernel remembers the inode (lookups minus forgets),
 //! so memory is bounded by the kernel's own cache.

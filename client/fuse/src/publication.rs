@@ -7,17 +7,17 @@
 //! publishes if it was the last close as far as the mount can tell, and RELEASE publishes the rest.
 //!
 //! **Invariant:** content is dropped only if the last process that used the file was killed, no
-//! other process wrote and closed it in peace, and the file is not the standard output of a
-//! program.
+//! other process wrote and closed it in peace, no open of it was closed in peace after the last
+//! write, and the file is not the standard output of a program.
 //!
 //! **Invariant:** once the last writer is gone, all content is published, reported as an error, or
 //! dropped.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::errno::Errno;
 
-/// Most processes out of sight whose closes are remembered. Further closes count as last ones.
+/// Most closes that are remembered. Further closes out of sight count as last ones.
 const CLOSERS_MAX: usize = 1024;
 
 /// The process that closes a descriptor, as the kernel identifies its table of descriptors.
@@ -96,6 +96,11 @@ pub struct PublicationState {
     /// Closes of processes out of sight, by handle. Only a later kill shows that one was not their
     /// last. The kernel may give the owner of an ended process to a new one.
     unseen: BTreeMap<(TableOwner, u64), UnseenClose>,
+    /// Handles that a writer closed in peace after the last write, while it held another
+    /// descriptor. A kill shows that this descriptor was a duplicate, and not another open.
+    closed: BTreeSet<u64>,
+    /// Whether all processes that used it have closed it in peace, and no write has followed.
+    closed_by_users: bool,
     /// The number of writes so far.
     writes: u64,
     /// Whether a process wrote since the file was last published.
@@ -155,6 +160,8 @@ impl PublicationState {
             stage,
             acknowledged: false,
             unseen: BTreeMap::new(),
+            closed: BTreeSet::new(),
+            closed_by_users: false,
             writes: 0,
             written: false,
             killed: false,
@@ -178,6 +185,8 @@ impl PublicationState {
     pub fn changed(&mut self) {
         self.written = true;
         self.writes += 1;
+        self.closed.clear();
+        self.closed_by_users = false;
         if self.stage == PublicationStage::Published {
             self.stage = PublicationStage::Pending;
         }
@@ -226,6 +235,7 @@ impl PublicationState {
         if let PublicationStage::Failed(errno) = self.stage {
             return OnFlush::Fail(errno);
         }
+        self.closed_by_users |= closing.finding == CloseFinding::BystanderLeft && !self.killed;
         self.killed = closing.finding == CloseFinding::Killed;
         self.note(closing);
         if self.killed || !self.is_pending() {
@@ -253,10 +263,15 @@ impl PublicationState {
         let key = (closing.owner, closing.handle);
         match closing.finding {
             CloseFinding::Killed => {
+                self.closed.remove(&closing.handle);
                 let earlier = self.unseen.remove(&key);
                 self.redirected |= earlier.is_some_and(|close| close.looks_redirected(self.writes));
             }
-            CloseFinding::DuplicateLeft => {}
+            CloseFinding::DuplicateLeft => {
+                if acknowledges && self.closed.len() < CLOSERS_MAX {
+                    self.closed.insert(closing.handle);
+                }
+            }
             CloseFinding::Unknown if self.unseen.len() < CLOSERS_MAX => {
                 let close = self.unseen.entry(key).or_default();
                 close.acknowledges = acknowledges;
@@ -279,8 +294,10 @@ impl PublicationState {
         if self.writers > 0 || access == Access::Read {
             return OnRelease::Nothing;
         }
-        let is_acknowledged =
-            self.acknowledged || self.unseen.values().any(|close| close.acknowledges);
+        let is_acknowledged = self.acknowledged
+            || self.closed_by_users
+            || !self.closed.is_empty()
+            || self.unseen.values().any(|close| close.acknowledges);
         let wanted = !self.killed || is_acknowledged || self.redirected;
         match self.stage {
             PublicationStage::Published => OnRelease::Nothing,

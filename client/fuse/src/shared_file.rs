@@ -15,7 +15,7 @@ use eggs_proto::{AttributeChange, Attributes, InodeId, Name, Xattr, XattrMode, X
 use parking_lot::Mutex;
 
 use crate::attr::now;
-use crate::backend::{ContentReader, PublishError, PublishRequest, PublishTarget, StorageBackend};
+use crate::backend::{ContentReader, PublishRequest, PublishTarget, StorageBackend};
 use crate::content::FileContent;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::Caller;
@@ -25,10 +25,12 @@ use crate::publication::{
 };
 use crate::write_behind::ClosingFile;
 use crate::xattrs::{self, Xattrs};
+use conflicts::Resolution;
 use eggs_proto::cdc::EntryName;
 use mapping::MappingState;
 
 mod attributes;
+mod conflicts;
 mod mapping;
 mod names;
 
@@ -41,6 +43,8 @@ const EXPECTED_MAX: usize = 1024;
 const EXPECTED_FOR: Duration = Duration::from_secs(1);
 /// Writers remembered per file; more would be a file shared by very many processes.
 const WRITERS_MAX: usize = 64;
+/// The kernel names no table of descriptors with `copy_file_range`.
+const UNKNOWN_TABLE: TableOwner = TableOwner(0);
 const SET_UID: u32 = 0o4000;
 const SET_GID: u32 = 0o2000;
 const GROUP_EXECUTE: u32 = 0o0010;
@@ -67,6 +71,16 @@ struct State {
     /// Whether all content is new since the file was opened or published, so that it may replace
     /// any other version.
     overwrites: bool,
+    /// Whether another client may create the same name meanwhile.
+    shares_name: bool,
+    /// See [`SharedFile::set_covers`].
+    covers: Option<InodeId>,
+    /// The number of names that the file had when it was opened.
+    opened_links: u32,
+    /// How often the next publication has searched for another name.
+    followed: u32,
+    /// A name that another client has taken from the file, while it was unchanged.
+    outdated_at: Option<EntryName>,
     publication: PublicationState,
     /// As this mount shows them while the file is pending.
     attributes: Attributes,
@@ -111,11 +125,14 @@ struct WritingThread {
 /// What a process opened for writing.
 #[derive(Clone, Copy, Debug)]
 pub enum FileOrigin {
-    /// A name that did not exist.
+    /// A name that did not exist, and that other clients may create meanwhile.
     Create,
-    /// A name that did not exist, and that no other client can take meanwhile.
+    /// A name that did not exist, and that the cluster has reserved.
+    CreateReserved,
+    /// A name that did not exist, and that the leader of the shard holds.
     CreateHeld,
-    /// An existing file, to give it new content.
+    /// An existing file, to truncate it. Until then it has its old content, because the open may
+    /// fail.
     Replace(InodeId),
     /// An existing file, to change its content.
     Edit(InodeId),
@@ -138,6 +155,8 @@ pub struct NewSharedFile {
     pub opener: u32,
     /// Extended attributes of the version that it replaces.
     pub xattrs: Xattrs,
+    /// Its number of names in the cluster.
+    pub links: u32,
 }
 
 /// A file became visible.
@@ -155,21 +174,18 @@ impl SharedFile {
     /// A file that no process has opened yet.
     pub fn new(from: NewSharedFile, content: FileContent) -> Self {
         let (target, visible) = match from.beginning {
-            FileOrigin::Create => (PublishTarget::Name(Replace::Files), None),
-            FileOrigin::CreateHeld => (PublishTarget::Name(Replace::Never), None),
-            FileOrigin::Replace(old) => (PublishTarget::Name(Replace::Files), Some(old)),
-            FileOrigin::Edit(of) | FileOrigin::Overwrite(of) => {
+            FileOrigin::CreateReserved => (PublishTarget::Name(Replace::Files), None),
+            FileOrigin::Create | FileOrigin::CreateHeld => {
+                (PublishTarget::Name(Replace::Never), None)
+            }
+            FileOrigin::Replace(of) | FileOrigin::Edit(of) | FileOrigin::Overwrite(of) => {
                 (PublishTarget::Version { of }, Some(of))
             }
             FileOrigin::Fill(of) => (PublishTarget::Content { of }, Some(of)),
         };
-        let publication = match from.beginning {
-            FileOrigin::Create | FileOrigin::CreateHeld | FileOrigin::Replace(_) => {
-                PublicationState::pending()
-            }
-            FileOrigin::Edit(_) | FileOrigin::Overwrite(_) | FileOrigin::Fill(_) => {
-                PublicationState::published_before()
-            }
+        let publication = match visible {
+            None => PublicationState::pending(),
+            Some(_) => PublicationState::published_before(),
         };
         Self {
             node: from.attributes.inode,
@@ -179,8 +195,16 @@ impl SharedFile {
                 further: Vec::new(),
                 target,
                 visible,
-                fixed: matches!(from.beginning, FileOrigin::Overwrite(_)),
-                overwrites: matches!(from.beginning, FileOrigin::Replace(_)),
+                fixed: matches!(
+                    from.beginning,
+                    FileOrigin::Overwrite(_) | FileOrigin::Replace(_)
+                ),
+                overwrites: false,
+                shares_name: matches!(from.beginning, FileOrigin::Create),
+                covers: None,
+                opened_links: from.links,
+                followed: 0,
+                outdated_at: None,
                 publication,
                 attributes: from.attributes,
                 known: from.attributes,
@@ -191,6 +215,7 @@ impl SharedFile {
                 original: match from.beginning {
                     FileOrigin::Edit(of) | FileOrigin::Overwrite(of) => of,
                     FileOrigin::Create
+                    | FileOrigin::CreateReserved
                     | FileOrigin::CreateHeld
                     | FileOrigin::Replace(_)
                     | FileOrigin::Fill(_) => from.attributes.inode,
@@ -234,6 +259,35 @@ impl SharedFile {
         }
     }
 
+    /// Returns true if a thread is going to open the file.
+    pub fn expects(&self, thread: u32) -> bool {
+        let mut state = self.state.lock();
+        let is_awaited = state.is_awaited() && !state.publication.is_removed();
+        is_awaited && state.expected.iter().any(|(other, _)| *other == thread)
+    }
+
+    /// Returns true if the lookup of a thread finds this file without asking the cluster. Another
+    /// client may have changed the name of a file that is idle or closed.
+    pub fn answers_lookup(&self, thread: u32) -> bool {
+        let lingers = self.state.lock().lingers;
+        !self.is_unchanged() || !lingers && self.expects(thread)
+    }
+
+    /// Returns true if a process has to truncate the file before it writes.
+    pub fn is_fixed(&self) -> bool {
+        self.state.lock().fixed
+    }
+
+    /// Lets processes change the old content.
+    pub fn allow_edits(&self) {
+        self.state.lock().fixed = false;
+    }
+
+    /// Returns true if a handle is open that may write.
+    pub fn has_writers(&self) -> bool {
+        self.state.lock().publication.has_writers()
+    }
+
     /// Returns true if a thread may open it next.
     pub fn is_awaited(&self) -> bool {
         self.state.lock().is_awaited()
@@ -245,11 +299,6 @@ impl SharedFile {
         let is_whole = state.publication.is_unchanged() && !state.publication.is_removed();
         state.lingers = is_whole && state.is_awaited();
         state.lingers
-    }
-
-    /// Returns true if it is closed, and another client may have changed it since.
-    pub fn lingers(&self) -> bool {
-        self.state.lock().lingers
     }
 
     /// Returns true if any handle is open.
@@ -275,8 +324,7 @@ impl SharedFile {
 
     /// Returns true if its name leads to another inode, or to none, for other clients.
     pub fn is_hidden(&self) -> bool {
-        let state = self.state.lock();
-        !state.publication.is_removed() && state.visible != Some(self.node)
+        self.state.lock().is_hidden(self.node)
     }
 
     /// Returns true if no other client has seen the file yet.
@@ -290,9 +338,17 @@ impl SharedFile {
         self.state.lock().visible == Some(inode)
     }
 
-    /// What is not published never will be.
-    pub fn abandon(&self) {
-        self.state.lock().publication.removed();
+    /// What is not published never will be. Returns true if the name still leads to its inode.
+    pub fn abandon(&self) -> bool {
+        let mut state = self.state.lock();
+        let has_name = !state.publication.is_removed();
+        state.publication.removed();
+        has_name && state.visible == Some(self.node)
+    }
+
+    /// Returns true if it is removed or abandoned.
+    pub fn is_removed(&self) -> bool {
+        self.state.lock().publication.is_removed()
     }
 
     /// The inode number that programs see until the file is changed.
@@ -348,8 +404,7 @@ impl SharedFile {
         self.must_be_changeable()?;
         let copied = content.copy_from(source, from, to, len);
         if copied.is_some_and(|bytes| bytes > 0) {
-            // The kernel does not say which table of descriptors this came through.
-            self.note_writer(who, TableOwner(0));
+            self.note_writer(who, UNKNOWN_TABLE);
             self.changed(who, content.size());
         }
         Ok(copied)
@@ -461,11 +516,21 @@ impl SharedFile {
     }
 
     /// FLUSH: tells what to do.
-    pub fn flushed(&self, (owner, handle): (TableOwner, u64), finding: CloseFinding) -> OnFlush {
+    pub fn flushed(
+        &self,
+        closer: u32,
+        (owner, handle): (TableOwner, u64),
+        finding: CloseFinding,
+    ) -> OnFlush {
         let mut state = self.state.lock();
         // The kernel does not tell which process changed a mapped page.
-        let wrote = state.writers.iter().any(|writer| writer.owner == owner);
-        let wrote = wrote || state.mapping.wrote();
+        let wrote = state.mapping.wrote()
+            || state.writers.iter().any(|writer| writer.owner == owner)
+            || state.writers.iter().any(|writer| {
+                writer.owner == UNKNOWN_TABLE
+                    && closer != 0
+                    && process::is_same(closer, writer.thread)
+            });
         // A process that was not looked at may have the file open.
         let finding = match finding {
             CloseFinding::NoneLeft | CloseFinding::BystanderLeft
@@ -523,25 +588,16 @@ impl SharedFile {
                 }
                 Err(error) => error,
             };
-            if matches!(error, PublishError::Gone | PublishError::Conflict)
-                && self.follow_rename(&content, &place).await
+            match self
+                .resolve(content.backend().as_ref(), target, error)
+                .await
             {
-                continue;
-            }
-            let mut state = self.state.lock();
-            match error {
-                PublishError::Conflict if state.overwrites && !target.replaces_any() => {
-                    state.target = PublishTarget::Name(Replace::Files);
-                }
-                // Another client removed the file: what is written to it stays without a name.
-                PublishError::Gone if !target.replaces_any() => {
-                    state.publication.removed();
-                    return Ok(None);
-                }
-                error => {
+                Ok(Resolution::Again) => {}
+                Ok(Resolution::Done) => return Ok(None),
+                Err(error) => {
                     tracing::warn!(dir = %place.dir, name = %place.name, %error, "a file was not published");
                     let errno = Errno::from(error);
-                    state.publication.failed(errno);
+                    self.state.lock().publication.failed(errno);
                     return Err(errno);
                 }
             }
@@ -613,6 +669,11 @@ impl State {
         !self.expected.is_empty()
     }
 
+    fn is_hidden(&self, node: InodeId) -> bool {
+        let is_outdated = self.outdated_at.as_ref() == Some(&self.place);
+        !self.publication.is_removed() && self.visible != Some(node) && !is_outdated
+    }
+
     const fn number(&self, node: InodeId) -> InodeId {
         if self.changed { node } else { self.original }
     }
@@ -622,6 +683,9 @@ impl State {
             return None;
         }
         self.unsent = AttributeChange::default();
+        if self.shares_name && self.overwrites && self.changed && self.target.replaces_any() {
+            self.target = PublishTarget::Name(Replace::Files);
+        }
         let publish = PublishRequest {
             name: self.place.name.clone(),
             target: self.target,

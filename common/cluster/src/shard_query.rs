@@ -36,6 +36,7 @@ impl ClusterClient {
 const fn subject(query: &ShardQuery) -> Option<InodeId> {
     match query {
         ShardQuery::Directory { dir: inode }
+        | ShardQuery::DirectoryAtLevel { dir: inode, .. }
         | ShardQuery::Tree { dir: inode }
         | ShardQuery::Lookup { dir: inode, .. }
         | ShardQuery::Snapshots { dir: inode, .. }

@@ -54,6 +54,18 @@ impl Feature {
         since: FeatureLevel(2),
     };
 
+    /// [`Policy::Edit`](crate::Policy::Edit).
+    pub const EDIT_POLICY: Self = Self {
+        name: "the policy edit",
+        since: FeatureLevel(2),
+    };
+
+    /// [`LockName`](crate::shard::LockName).
+    pub const NAME_LOCKS: Self = Self {
+        name: "locks between hosts",
+        since: FeatureLevel(2),
+    };
+
     /// Files on disks that hold many small blocks.
     pub const PACKS: Self = Self {
         name: "packs of small blocks",
@@ -85,7 +97,8 @@ pub const LEVELS: &[LevelChange] = &[
     },
     LevelChange {
         version: "0.2.0",
-        adds: "the policy hdd, packs of small blocks, and identities with users and groups",
+        adds: "the policies hdd and edit, locks between hosts, packs of small blocks, and \
+               identities with users and groups",
     },
 ];
 

@@ -76,6 +76,12 @@ pub const XATTR_VALUE_BYTES_MAX: usize = 64 << 10;
 pub const XATTRS_MAX: usize = 128;
 /// Most bytes of names and values of an inode's extended attributes.
 pub const XATTRS_BYTES_MAX: usize = 256 << 10;
+/// How long an advisory lock lasts without a renewal, in milliseconds.
+pub const LOCK_LEASE_MS: u64 = 90_000;
+/// Time between two renewals of an advisory lock, in milliseconds.
+pub const LOCK_RENEW_MS: u64 = 10_000;
+/// Most advisory locks on one name. One in 4,096 other names of its shard counts, too.
+pub const LOCKS_MAX: usize = 1024;
 /// Most records that one audit request looks at.
 pub const AUDIT_RECORDS_MAX: u32 = 1 << 16;
 /// Longest cursor of an audit, in bytes.
@@ -92,6 +98,7 @@ pub const TRACE_BYTES_MAX: usize = TRACE_STEPS_MAX * (2 * TRACE_TEXT_BYTES_MAX +
 const _: () = assert!(NAME_BYTES_MAX <= u8::MAX as usize);
 const _: () = assert!(BLOCK_BYTES_MAX <= PAYLOAD_BYTES_MAX as u64);
 const _: () = assert!(CERTIFICATE_MS + CLOCK_SKEW_MS_MAX < TRANSIENT_MS);
+const _: () = assert!(2 * LOCK_RENEW_MS + CLOCK_SKEW_MS_MAX < LOCK_LEASE_MS);
 const _: () = assert!(XATTRS_MAX * (XATTR_NAME_BYTES_MAX + 1) <= 64 << 10);
 const _: () = assert!(XATTRS_BYTES_MAX < BODY_BYTES_MAX as usize);
 const _: () = assert!(INLINE_BYTES_MAX < BODY_BYTES_MAX as usize);

@@ -59,6 +59,13 @@ pub struct AgePolicy {
     pub hdd_after_ms: Option<u64>,
 }
 
+/// Whether mounts let programs change published files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EditPolicy {
+    /// If true, a change makes a new version. If false, it fails unless the mount has `--edit`.
+    pub allowed: bool,
+}
+
 /// The kinds of policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PolicyKind {
@@ -74,6 +81,8 @@ pub enum PolicyKind {
     Inline,
     /// [`AgePolicy`]
     Age,
+    /// [`EditPolicy`]
+    Edit,
 }
 
 /// One policy.
@@ -91,14 +100,22 @@ pub enum Policy {
     Inline(InlinePolicy),
     /// Class by age.
     Age(AgePolicy),
+    /// Changes of published files.
+    Edit(EditPolicy),
 }
 
 impl PolicyKind {
+    /// Returns true if programs of this level know the kind.
+    pub fn is_known_at(self, level: crate::FeatureLevel) -> bool {
+        self.feature().is_none_or(|needed| level.permits(&needed))
+    }
+
     /// The feature that this kind needs. `None` if all versions know it.
     pub const fn feature(self) -> Option<crate::Feature> {
         match self {
             Self::Snapshot | Self::Extent | Self::Class | Self::Stripe | Self::Inline => None,
             Self::Age => Some(crate::Feature::AGEING),
+            Self::Edit => Some(crate::Feature::EDIT_POLICY),
         }
     }
 }
@@ -127,13 +144,14 @@ impl Policy {
             Self::Stripe(_) => PolicyKind::Stripe,
             Self::Inline(_) => PolicyKind::Inline,
             Self::Age(_) => PolicyKind::Age,
+            Self::Edit(_) => PolicyKind::Edit,
         }
     }
 
     /// Checks the policy against all limits.
     pub fn validate(&self) -> Result<(), BadPolicy> {
         match self {
-            Self::Snapshot(_) | Self::Class(_) | Self::Age(_) => Ok(()),
+            Self::Snapshot(_) | Self::Class(_) | Self::Age(_) | Self::Edit(_) => Ok(()),
             Self::Extent(policy) => policy.validate(),
             Self::Stripe(policy) => within(u64::from(policy.stripe_bytes), 4096, EXTENT_BYTES_MAX),
             Self::Inline(policy) => within(
@@ -189,6 +207,8 @@ pub struct PolicySet {
     pub inline: InlinePolicy,
     /// Class by age.
     pub age: AgePolicy,
+    /// Changes of published files.
+    pub edit: EditPolicy,
 }
 
 /// How to store an extent.
@@ -230,13 +250,14 @@ impl Default for PolicySet {
                 inline_bytes_max: 4096,
             },
             age: AgePolicy { hdd_after_ms: None },
+            edit: EditPolicy { allowed: false },
         }
     }
 }
 
 impl PolicySet {
     /// One policy of each kind.
-    pub fn all(&self) -> [Policy; 6] {
+    pub fn all(&self) -> [Policy; 7] {
         [
             Policy::Snapshot(self.snapshot),
             Policy::Extent(self.extent.clone()),
@@ -244,6 +265,7 @@ impl PolicySet {
             Policy::Stripe(self.stripe),
             Policy::Inline(self.inline),
             Policy::Age(self.age),
+            Policy::Edit(self.edit),
         ]
     }
 
@@ -256,6 +278,7 @@ impl PolicySet {
             Policy::Stripe(policy) => self.stripe = policy,
             Policy::Inline(policy) => self.inline = policy,
             Policy::Age(policy) => self.age = policy,
+            Policy::Edit(policy) => self.edit = policy,
         }
     }
 

@@ -54,6 +54,7 @@ pub fn own_snapshot_policy(info: &DirectoryInfo) -> Option<SnapshotPolicy> {
         | Policy::Class(_)
         | Policy::Stripe(_)
         | Policy::Inline(_)
+        | Policy::Edit(_)
         | Policy::Age(_) => None,
     })
 }

@@ -98,6 +98,7 @@ impl AuditedChange {
             | C::DropReference(_)
             | C::ReportReferences(_)
             | C::AssignToHdd(_)
+            | C::LockName(_)
             | C::SettleReferences(_) => None,
         }
     }

@@ -21,6 +21,7 @@
 //! | sharers | group, file, offset | empty |
 //! | references | file, reference | [`ReferenceRecord`](crate::records::ReferenceRecord) |
 //! | references_dirty | file of another shard, reference | the same, to be reported |
+//! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
 //! Names contain no zero byte, so the zero after the name keeps the snapshots of a name together.
@@ -61,10 +62,12 @@ pub const SHARERS: Table = Table(29);
 pub const REFERENCES: Table = Table(30);
 /// References of this shard that must be reported, because their names were removed or restored.
 pub const REFERENCES_DIRTY: Table = Table(31);
+/// Advisory locks.
+pub const LOCKS: Table = Table(32);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
-pub const NEXT_LEVEL: Table = Table(32);
+pub const NEXT_LEVEL: Table = Table(63);
 
 /// The tables of a shard. Their numbers are part of the on-disk format. Numbers below 16 belong to
 /// the Raft driver.
@@ -85,6 +88,7 @@ pub const TABLES: &[TableSpec] = &[
     spec(SHARERS, "sharers"),
     spec(REFERENCES, "references"),
     spec(REFERENCES_DIRTY, "references_dirty"),
+    spec(LOCKS, "locks"),
     #[cfg(feature = "next-level")]
     spec(NEXT_LEVEL, "next_level"),
 ];
@@ -153,6 +157,11 @@ pub fn sharer(group: BlockId, file: InodeId, offset: u64) -> Vec<u8> {
 /// Key of a reference of another shard.
 pub fn reference(file: InodeId, reference: ReferenceId) -> [u8; 16] {
     pair(file.get(), reference.0)
+}
+
+/// Key of a row of advisory locks.
+pub const fn lock_bucket(bucket: u16) -> [u8; 2] {
+    bucket.to_be_bytes()
 }
 
 /// Key of an extended attribute.

@@ -114,6 +114,7 @@ pub fn quota_charge(
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
+        | C::LockName(_)
         | C::SettleReferences(_) => return Ok(None),
     };
     let charge = QuotaCharge {

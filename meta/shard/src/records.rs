@@ -1,9 +1,10 @@
 //! Records: the values that a shard stores under its [`keys`](crate::keys).
 
+use eggs_proto::shard::{LockHolder, LockKind};
 use eggs_proto::{
     AttributeChange, Attributes, BlockFacts, BlockId, Cookie, Extent, FileTime, InodeId,
-    InvalidArgument, MODE_MASK, Name, NewAttributes, NewTime, Policy, ReferenceId, Refusal,
-    SPECIAL_MASK, SpecialKind, Time, TransactionId,
+    InvalidArgument, MODE_MASK, Name, NameHash, NewAttributes, NewTime, Policy, ReferenceId,
+    Refusal, SPECIAL_MASK, SpecialKind, Time, TransactionId,
 };
 use serde::{Deserialize, Serialize};
 
@@ -375,6 +376,25 @@ pub struct ReferenceRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct XattrRecord(#[serde(with = "serde_bytes")] pub(crate) Vec<u8>);
 
+/// The advisory locks of all names with one remainder of their hash.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockBucket(pub(crate) Vec<NameLock>);
+
+/// An advisory lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameLock {
+    pub(crate) dir: InodeId,
+    /// Two names with the same hash share their locks.
+    pub(crate) hash: NameHash,
+    pub(crate) holder: LockHolder,
+    pub(crate) kind: LockKind,
+    /// From this time on, other clients may take the lock.
+    pub(crate) deadline: Time,
+}
+
+impl Stored for LockBucket {
+    const WHAT: &'static str = "locks";
+}
 impl Stored for InodeRecord {
     const WHAT: &'static str = "inodes";
 }

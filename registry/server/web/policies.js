@@ -7,12 +7,13 @@ const DAY_MS = 24 * 3600000;
 const UNITS = { M: 2 ** 20, K: 2 ** 10, "": 1 };
 
 // The name and the value of a policy.
-export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age }) {
+export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit }) {
   const span = (ms) => (ms === null ? "forever" : ms === DAY_MS ? "1 day" : `${+(ms / DAY_MS).toPrecision(3)} days`);
   if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}`];
   if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${limit(row.extent_bytes_max)}`).join(", ")];
   if (Class) return ["Disks", `flash up to ${limit(Class.flash_bytes_max)}, then hard disks`];
   if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${span(Age.hdd_after_ms)}`];
+  if (Edit) return ["Changing files", Edit.allowed ? "makes new versions" : "only on mounts with --edit"];
   if (Stripe) return ["Stripe", limit(Stripe.stripe_bytes)];
   return ["In the metadata", `files up to ${limit(Inline.inline_bytes_max)}`];
 }
@@ -44,6 +45,7 @@ const FIELDS = {
   Stripe: [amount("stripe_bytes", "KiB", UNITS.K)],
   Inline: [amount("inline_bytes_max", "KiB at most", UNITS.K)],
   Age: [amount("hdd_after_ms", "days until they move", DAY_MS, "never")],
+  Edit: [{ key: "allowed", words: "on or off", attributes: { pattern: "on|off", required: "" }, show: (allowed) => (allowed ? "on" : "off"), read: (text) => text === "on" }],
 };
 
 // A form that begins with the current values. `policy()` returns the chosen kind, or throws.

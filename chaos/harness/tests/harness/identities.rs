@@ -4,19 +4,17 @@
 use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use std::process::Child;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use eggs_client::{Client, ClientConfig, ClientError, FollowLast};
-use eggs_harness::{ClusterOptions, SeededContent, TestCluster, until};
+use eggs_harness::{ClusterOptions, ExtraMount, SeededContent, TestCluster, until};
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::shard::{ShardQuery, ShardReply, UnlinkFile};
 use eggs_proto::{Checksum, ExtentBlock, ExtentBody, Name, Time, errno};
 use eggs_rpc::{Credentials, Encryption, IdentityCredential, PeerRole, read_secret};
-use rustix::mount::{UnmountFlags, unmount};
 
 /// Far above what it takes on a loaded machine.
 const BOUND: Duration = Duration::from_secs(60);
@@ -56,7 +54,7 @@ fn a_restricted_client_reaches_only_its_directories() -> Result<()> {
         );
     }
     open_pages(&cluster)?;
-    let mount = RestrictedMount::start(&cluster, &one)?;
+    let mount = ExtraMount::start(&cluster, &one, &[])?;
     through_the_mount(&cluster, mount.point())?;
     revoked(&cluster, &one, mount.point())
 }
@@ -87,7 +85,7 @@ fn a_user_works_as_usual_and_root_on_that_host_gains_no_rights() -> Result<()> {
     let credential = cluster.scratch()?.join("one");
     let issue = ["issue", "one", "--root=/team", "--uid=1000", "--gid=100"];
     identity(&cluster, &issue, &credential)?;
-    let mount = RestrictedMount::start(&cluster, &credential)?;
+    let mount = ExtraMount::start(&cluster, &credential, &[])?;
     let work = std::process::Command::new("setpriv")
         .args(["--reuid=1000", "--regid=100", "--clear-groups"])
         .args(["bash", "-c", AS_A_USER])
@@ -310,40 +308,6 @@ fn open_pages(cluster: &TestCluster) -> Result<()> {
         );
     }
     Ok(())
-}
-
-/// `eggsfuse` with the credential of an identity.
-struct RestrictedMount {
-    process: Child,
-    point: PathBuf,
-}
-
-impl RestrictedMount {
-    fn start(cluster: &TestCluster, credential: &Path) -> Result<Self> {
-        let scratch = cluster.scratch()?;
-        let (point, ready) = (scratch.join("mount"), scratch.join("ready"));
-        fs::create_dir(&point)?;
-        let mut command = cluster.program("eggsfuse");
-        command.arg("--mount").arg(&point);
-        command.arg("--secret-file").arg(credential);
-        command.arg("--ready-file").arg(&ready);
-        let process = command.spawn().context("start eggsfuse")?;
-        let mount = Self { process, point };
-        until("the restricted mount is there", BOUND, || ready.exists())?;
-        Ok(mount)
-    }
-
-    fn point(&self) -> &Path {
-        &self.point
-    }
-}
-
-impl Drop for RestrictedMount {
-    fn drop(&mut self) {
-        let _ = unmount(&self.point, UnmountFlags::DETACH);
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
 }
 
 fn through_the_mount(cluster: &TestCluster, mount: &Path) -> Result<()> {

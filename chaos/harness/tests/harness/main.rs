@@ -39,5 +39,6 @@ mod survives_rot;
 mod tenants;
 mod tour;
 mod traces;
+mod two_mounts;
 mod upgrade;
 mod uploads;

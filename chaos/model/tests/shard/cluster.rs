@@ -18,7 +18,7 @@ pub const MACHINE: ShardMachine = ShardMachine { shard: SHARD };
 pub struct Cluster {
     pub store: MemoryStore,
     pub now: Time,
-    map: ClusterMap,
+    pub map: ClusterMap,
     /// Everything that was ever proposed.
     pub log: Vec<Command>,
     /// Kinds of change that were accepted, and how often.

@@ -13,6 +13,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "only for files of other shards: meta/cdc/tests, chaos/sim",
     ),
     ("AssignToHdd", "the model has no disks: meta/shard/src/fuzz"),
+    ("LockName", "no other change looks at locks: locks.rs"),
     ("AddReference", LINKS),
     ("DropReference", LINKS),
     ("ReportReferences", LINKS),

@@ -7,6 +7,7 @@ mod cluster;
 mod compare;
 mod determinism;
 mod drawn;
+mod locks;
 mod operation;
 mod run;
 

@@ -59,6 +59,7 @@ impl Act {
                 stripe_bytes: if fails { 1 } else { 4096 << random.below(4) },
             }),
             PolicyKind::Age => Policy::Age(PolicySet::default().age),
+            PolicyKind::Edit => Policy::Edit(PolicySet::default().edit),
             PolicyKind::Inline => Policy::Inline(InlinePolicy {
                 inline_bytes_max: if fails {
                     u32::MAX

@@ -246,6 +246,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
+        | C::LockName(_)
         | C::SettleReferences(_)
         | C::FinishHeal { .. } => OnNames::Nothing,
         C::Repair(_) => return Err("nobody repairs anything here".into()),
@@ -325,6 +326,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
+        | C::LockName(_)
         | C::SettleReferences(_)
         | C::AdvanceTime(_) => OnInodes::Nothing,
     }

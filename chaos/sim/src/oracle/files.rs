@@ -228,6 +228,7 @@ impl World {
             | Policy::Class(_)
             | Policy::Stripe(_)
             | Policy::Inline(_)
+            | Policy::Edit(_)
             | Policy::Age(_) => {}
         }
         let key: (InodeId, PolicyKind) = (dir, policy.kind());

@@ -218,7 +218,7 @@ impl World {
             return Ok(());
         };
         let first = (dir, PolicyKind::Snapshot);
-        let last = (dir, PolicyKind::Age);
+        let last = (dir, PolicyKind::Edit);
         let expected = self.oracle.policies.range(first..=last);
         if expected.map(|(_, policy)| policy).eq(&info.policies) {
             return Ok(());

@@ -311,6 +311,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::DropReference(_)
         | ShardChange::ReportReferences(_)
         | ShardChange::AssignToHdd(_)
+        | ShardChange::LockName(_)
         | ShardChange::SettleReferences(_)
         | ShardChange::FinishHeal { .. } => false,
     }

@@ -21,6 +21,8 @@ pub enum PolicyName {
     Inline,
     /// When files move from flash to hard disks.
     Hdd,
+    /// Whether mounts let programs change files.
+    Edit,
 }
 
 impl From<PolicyName> for PolicyKind {
@@ -32,8 +34,18 @@ impl From<PolicyName> for PolicyKind {
             PolicyName::Stripe => Self::Stripe,
             PolicyName::Inline => Self::Inline,
             PolicyName::Hdd => Self::Age,
+            PolicyName::Edit => Self::Edit,
         }
     }
+}
+
+/// The value of the policy `edit`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum EditState {
+    /// A change makes a new version.
+    On,
+    /// A change fails, unless the mount has --edit.
+    Off,
 }
 
 /// Rows of an extent policy.
@@ -94,6 +106,9 @@ pub(crate) fn policy_of(value: PolicyValue) -> Result<Policy, String> {
         PolicyValue::Hdd { after } => Policy::Age(eggs_proto::AgePolicy {
             hdd_after_ms: after.0,
         }),
+        PolicyValue::Edit { state } => Policy::Edit(eggs_proto::EditPolicy {
+            allowed: state == EditState::On,
+        }),
         PolicyValue::Inline { size } => Policy::Inline(eggs_proto::InlinePolicy {
             inline_bytes_max: narrow(size)?,
         }),
@@ -132,6 +147,7 @@ pub(crate) fn show(policy: &Policy) -> (&'static str, String) {
                 format!("after {}", show_span(ms))
             }),
         ),
+        Policy::Edit(policy) => ("edit", if policy.allowed { "on" } else { "off" }.to_owned()),
         Policy::Inline(policy) => (
             "inline",
             format!("up to {}", show_size(policy.inline_bytes_max.into())),
@@ -172,6 +188,7 @@ mod tests {
                 "stripe: 1M",
                 "inline: up to 4K",
                 "hdd: not by age",
+                "edit: off",
             ]
         );
     }

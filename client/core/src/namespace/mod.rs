@@ -7,6 +7,7 @@ mod extents;
 mod history;
 mod hold_name;
 mod listing;
+mod lock_name;
 mod lookup;
 mod policy;
 mod quota;
@@ -23,6 +24,7 @@ mod xattr;
 
 pub(crate) use history::{held_at, is_kept};
 pub use listing::Page;
+pub use lock_name::NameLock;
 pub(crate) use policy::PolicyCache;
 pub use rename::RenameEntry;
 pub use snapshots::SnapshotPage;

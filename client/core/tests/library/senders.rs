@@ -69,6 +69,7 @@ const CHANGES: &[(&str, Sender)] = &[
     ("SettleTrees", SHARD),
     ("AdvanceTime", COLLECTOR),
     ("AssignToHdd", COLLECTOR),
+    ("LockName", Library("namespace/lock_name.rs")),
     ("BeginHeal", Library("heal/extent_healing.rs")),
     ("FinishHeal", Library("heal/extent_healing.rs")),
     ("ShareExtents", Library("write/share.rs")),

@@ -8,12 +8,15 @@ use super::lookup::SeenAttributes;
 use crate::backend::FreeSpace;
 use crate::errno::FsResult;
 use crate::file_system::{Caller, FileSystem};
+use crate::handles::Handle;
 
 /// What is to be changed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SetattrRequest {
     /// New size.
     pub size: Option<u64>,
+    /// The open file, with `ftruncate`.
+    pub handle: Option<u64>,
     /// Everything else.
     pub attributes: AttributeChange,
 }
@@ -34,9 +37,15 @@ impl FileSystem {
         if change.size.is_some() {
             self.stored(inode).await;
         }
-        if let Some(file) = self.files.get(inode) {
-            if let Some(size) = change.size {
-                file.truncate(who, size).await?;
+        let open = match change.handle.and_then(|handle| self.handles.get(handle)) {
+            Some(Handle::Shared(file, _)) => Some(file),
+            Some(Handle::Read(_) | Handle::Empty(_) | Handle::Directory(_)) | None => None,
+        };
+        if let Some(file) = open.or_else(|| self.files.get(inode)) {
+            match change.size {
+                Some(size) if file.has_writers() => file.truncate(who, size).await?,
+                Some(size) => self.resize_and_publish(who, &file, size).await?, // no close follows
+                None => {}
             }
             if change.attributes != AttributeChange::default()
                 && let Some(visible) = file.change(change.attributes)

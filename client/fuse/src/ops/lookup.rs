@@ -2,7 +2,7 @@
 
 use eggs_proto::{Attributes, InodeId};
 
-use crate::errno::FsResult;
+use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use eggs_proto::cdc::EntryName;
 
@@ -42,27 +42,65 @@ impl FileSystem {
     /// clients see.
     pub async fn lookup(&self, caller: Caller, place: EntryName) -> FsResult<SeenAttributes> {
         self.reopening.looked_up(caller.pid);
-        let seen = match self.files.at(&place) {
-            Some(file) if !file.lingers() => SeenAttributes::pending(file.attributes()),
-            closed => {
-                let attributes = self.backend.lookup(&place).await?;
-                let closed = closed.filter(|file| file.is_next_of(attributes.inode));
-                match self.files.get(attributes.inode).or(closed) {
-                    Some(file) if file.is_pending() => SeenAttributes::pending(file.attributes()),
-                    Some(file) => SeenAttributes::pending(Attributes {
-                        inode: file.node,
-                        ..attributes
-                    }),
-                    None => SeenAttributes::published(self.backlog.shown(attributes)),
-                }
-            }
+        let target = self
+            .reopening
+            .target(caller.pid)
+            .and_then(|node| self.files.get(node));
+        let target = target.filter(|file| file.expects(caller.pid) && file.has_name(&place));
+        let here = || {
+            self.files
+                .at(&place)
+                .filter(|file| file.answers_lookup(caller.pid))
         };
+        let seen = match target.or_else(here) {
+            Some(file) => SeenAttributes::pending(file.attributes()),
+            None => self.lookup_in_cluster(&place).await?,
+        };
+        if seen.attributes.links > 1 && !seen.attributes.inode.is_directory() {
+            self.reopening.found_link(caller.pid, place.clone());
+        }
         self.groups.note(&seen.attributes);
         self.names.lock().looked_up(place, seen.attributes.inode);
         if self.settings.cache.is_zero() && !seen.pending {
             self.recent.put(caller.pid, seen.attributes);
         }
         Ok(seen)
+    }
+
+    async fn lookup_in_cluster(&self, place: &EntryName) -> FsResult<SeenAttributes> {
+        let idle = self.files.at(place);
+        let version = idle.as_ref().and_then(|file| file.unchanged_version());
+        let found = self.backend.lookup(place).await;
+        let current = match found {
+            Ok(attributes) => Some(attributes.inode),
+            Err(Errno::NOENT) => None,
+            Err(errno) => return Err(errno),
+        };
+        if let (Some(file), Some(version)) = (&idle, version)
+            && current != Some(version)
+        {
+            file.outdate(place, version);
+            self.files.update_names(file);
+        }
+        let attributes = found?;
+        let idle = idle.filter(|file| file.is_next_of(attributes.inode));
+        let same = self.files.get(attributes.inode);
+        // A hard link of a file that has lost its name here.
+        if let Some(file) = &same
+            && file.is_removed()
+            && !file.has_name(place)
+        {
+            self.forget_file(file);
+            return Ok(SeenAttributes::published(attributes));
+        }
+        Ok(match same.or(idle) {
+            Some(file) if file.is_pending() => SeenAttributes::pending(file.attributes()),
+            Some(file) => SeenAttributes::pending(Attributes {
+                inode: file.node,
+                ..attributes
+            }),
+            None => SeenAttributes::published(self.backlog.shown(attributes)),
+        })
     }
 
     /// Finds an inode again that the kernel, or an NFS client, knows by its number.
@@ -90,7 +128,8 @@ impl FileSystem {
     /// Attributes of an inode.
     pub async fn getattr(&self, caller: Caller, inode: InodeId) -> FsResult<SeenAttributes> {
         let Some(file) = self.files.get(inode) else {
-            let mut attributes = self.backend.stat(inode).await?;
+            let found = self.backend.stat(inode).await;
+            let mut attributes = found.map_err(|errno| self.stale_if_gone(inode, errno))?;
             self.groups.note(&attributes);
             // For the cluster a snapshot still has the file.
             if attributes.links == 1 && self.names.lock().is_removed(inode) {
@@ -109,6 +148,17 @@ impl FileSystem {
             number: file.shown_number(caller.pid),
             ..SeenAttributes::pending(attributes)
         })
+    }
+
+    /// A file that was published as another inode is gone after its close, but its name is not.
+    /// `ESTALE` makes the kernel look the name up again.
+    pub(super) fn stale_if_gone(&self, inode: InodeId, errno: Errno) -> Errno {
+        let has_name = || self.names.lock().last_place(inode).is_some();
+        if errno == Errno::NOENT && !inode.is_directory() && has_name() {
+            Errno::STALE
+        } else {
+            errno
+        }
     }
 
     /// The kernel dropped references to an inode.

@@ -112,10 +112,19 @@ impl FileSystem {
         }
         let here_only = match &moved {
             Some(file) if file.is_unknown() => {
-                if *replace == Replace::Files {
-                    self.check_target(&rename).await?;
+                let covers = match replace {
+                    Replace::Files => self.check_target(&rename).await?,
+                    Replace::Never | Replace::Exchange => None,
+                };
+                let is_first = file.place() == *source;
+                let renamed = file.rename_unpublished(source, target, *replace).await?;
+                if renamed
+                    && is_first
+                    && let Some(covered) = file.set_covers(covers)
+                {
+                    self.unlink_covered(source, covered).await;
                 }
-                file.rename_unpublished(source, target, *replace).await?
+                renamed
             }
             Some(_) | None => false,
         };
@@ -145,11 +154,25 @@ impl FileSystem {
         Ok(())
     }
 
-    /// What the cluster would check if the source were published.
-    async fn check_target(&self, rename: &RenameRequest) -> FsResult<()> {
+    /// Removes a file that an earlier rename has replaced only on this mount.
+    async fn unlink_covered(&self, place: &EntryName, covered: InodeId) {
+        let removed = match self.backend.lookup(place).await {
+            Ok(current) if current.inode == covered => self.backend.unlink(place).await,
+            other => other.map(drop),
+        };
+        match removed {
+            Ok(()) | Err(Errno::NOENT) => {}
+            Err(errno) => tracing::warn!(name = %place.name, %errno, "a replaced file stays"),
+        }
+    }
+
+    /// What the cluster would check if the source were published. Returns the target, if it
+    /// exists.
+    async fn check_target(&self, rename: &RenameRequest) -> FsResult<Option<InodeId>> {
         match self.backend.lookup(&rename.target).await {
             Ok(attributes) if attributes.inode.is_directory() => Err(Errno::ISDIR),
-            Ok(_) | Err(Errno::NOENT) => Ok(()),
+            Ok(attributes) => Ok(Some(attributes.inode)),
+            Err(Errno::NOENT) => Ok(None),
             Err(errno) => Err(errno),
         }
     }

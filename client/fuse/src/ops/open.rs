@@ -85,25 +85,62 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<OpenedFile> {
         self.stored(inode).await;
+        if let Some(file) = self.files.get(inode).filter(|file| file.waits_to_fill()) {
+            file.expect_opener(who.pid); // its last close may come meanwhile
+            // Another client has filled it, unless this mount has just done so.
+            if self.backend.stat(inode).await?.size > 0 && file.waits_to_fill() {
+                self.forget_file(&file);
+            }
+        }
         if let Some(file) = self.files.get(inode) {
             return self.join(who, &file, flags).await;
         }
         let what = intent(flags);
         if what == Intent::Read {
-            return self.open_published(inode).await;
+            let opened = self.open_published(inode).await;
+            return opened.map_err(|errno| self.stale_if_gone(inode, errno));
         }
-        let attributes = self.backend.stat(inode).await?;
+        let found = self.backend.stat(inode).await;
+        let found = match found.map_err(|errno| self.stale_if_gone(inode, errno)) {
+            Err(Errno::STALE) => None, // the kernel comes back only once: prepare for that
+            found => Some(found?),
+        };
         let has_name = self.names.lock().place(inode).is_some();
-        if attributes.size == 0 && has_name {
+        if let Some(attributes) = found.filter(|found| found.size == 0 && has_name) {
             let file = self.fill(who, attributes)?;
             return self.join(who, &file, flags).await;
         }
-        if what == Intent::Change && !self.settings.edit {
-            return Err(if has_name { Errno::ROFS } else { Errno::STALE });
-        }
-        match self.begin_version(who, &attributes, what).await? {
+        let what = match what {
+            Intent::Overwrite | Intent::Change if self.is_editable(who, inode).await? => {
+                Intent::Change
+            }
+            Intent::Change => {
+                return Err(if has_name && found.is_some() {
+                    Errno::ROFS
+                } else {
+                    Errno::STALE
+                });
+            }
+            Intent::Read | Intent::Replace | Intent::Overwrite => what,
+        };
+        match self.begin_version(who, inode, what).await? {
             Some(file) => self.join(who, &file, flags).await,
             None => Err(Errno::STALE),
+        }
+    }
+
+    /// The name by which a thread has reached an inode.
+    pub(super) fn place_for(&self, who: Caller, inode: InodeId) -> Option<EntryName> {
+        let link = self.reopening.last_link(who.pid);
+        let names = self.names.lock();
+        let link = link.filter(|link| names.inode(link) == Some(inode));
+        link.or_else(|| names.last_place(inode).cloned())
+    }
+
+    async fn is_editable(&self, who: Caller, inode: InodeId) -> FsResult<bool> {
+        match self.place_for(who, inode) {
+            Some(place) => self.may_edit(place.dir).await,
+            None => Ok(self.settings.edit),
         }
     }
 
@@ -125,15 +162,31 @@ impl FileSystem {
             handle: self.handles.add(shared),
             kind: OpenedAs::Direct,
         };
-        if intent(flags) == Intent::Replace
-            && let Err(errno) = file.truncate(who, 0).await
-        {
+        let begun = match intent(flags) {
+            Intent::Replace => file.truncate(who, 0).await,
+            what @ (Intent::Overwrite | Intent::Change) if file.is_fixed() => {
+                self.begin_edit(file, what).await
+            }
+            Intent::Read | Intent::Overwrite | Intent::Change => Ok(()),
+        };
+        if let Err(errno) = begun {
             if let Some(ending) = self.release(opened.handle) {
                 self.finish(ending).await;
             }
             return Err(errno);
         }
         Ok(opened)
+    }
+
+    /// A process wants to change a file that another one has opened in order to truncate it.
+    async fn begin_edit(&self, file: &SharedFile, what: Intent) -> FsResult<()> {
+        if self.may_edit(file.place().dir).await? {
+            file.allow_edits();
+        }
+        if what == Intent::Change && file.is_fixed() {
+            return Err(Errno::ROFS);
+        }
+        Ok(())
     }
 
     async fn open_published(&self, inode: InodeId) -> FsResult<OpenedFile> {
@@ -157,8 +210,7 @@ impl FileSystem {
 
     /// Shares an existing empty file, which keeps its inode when it gets content.
     fn fill(&self, who: Caller, attributes: Attributes) -> FsResult<Arc<SharedFile>> {
-        let place = self.names.lock().place(attributes.inode).cloned();
-        let place = place.ok_or(Errno::STALE)?;
+        let place = self.place_for(who, attributes.inode).ok_or(Errno::STALE)?;
         let content = FileContent::empty(self.new_content(&place, like(&attributes)));
         let new = NewSharedFile {
             place,
@@ -166,6 +218,7 @@ impl FileSystem {
             attributes,
             opener: who.pid,
             xattrs: Xattrs::new(),
+            links: attributes.links,
         };
         let file = Arc::new(SharedFile::new(new, content));
         Ok(self.files.add(file).unwrap_or_else(|known| known))
@@ -177,19 +230,28 @@ impl FileSystem {
     async fn begin_version(
         self: &Arc<Self>,
         who: Caller,
-        old: &Attributes,
+        asked: InodeId,
         what: Intent,
     ) -> FsResult<Option<Arc<SharedFile>>> {
         self.backend.check_owner(who.uid)?;
-        let place = self.names.lock().last_place(old.inode).cloned();
-        let place = place.ok_or(Errno::ROFS)?;
+        let place = self.place_for(who, asked).ok_or(Errno::ROFS)?;
+        let expect = |file: &SharedFile| {
+            file.expect_opener(who.pid);
+            if what == Intent::Replace {
+                self.reopening.will_truncate(who.pid, file.node);
+            }
+        };
         if let Some(known) = self.files.at(&place) {
             // A magic link such as `/dev/stdout` comes back without a lookup: it has no name to
             // walk.
-            let again = known.is_next_of(old.inode) && self.reopening.came_back(who.pid, old.inode);
+            let is_same = {
+                let names = self.names.lock();
+                names.version_key(known.node) == names.version_key(asked)
+            };
+            let again = is_same && self.reopening.came_back(who.pid, asked);
             if !again {
-                known.expect_opener(who.pid);
-                self.reopening.begins(who.pid, old.inode);
+                expect(&known);
+                self.reopening.begins(who.pid, asked);
             }
             return Ok(again.then_some(known));
         }
@@ -199,42 +261,28 @@ impl FileSystem {
             found => found?,
         };
         if let Some(open) = self.files.get(current.inode) {
-            open.expect_opener(who.pid);
+            expect(&open);
             return Ok(None);
         }
-        if current.inode != old.inode
-            && (current.size == 0 || current.inode.kind() != InodeKind::File)
+        if current.inode != asked && (current.size == 0 || current.inode.kind() != InodeKind::File)
         {
             return Ok(None);
         }
-        let (asked, old) = (old.inode, &current); // perhaps a file that has replaced the first one
+        let old = &current; // perhaps a file that has replaced the first one
         let all = self.backend.xattrs(old.inode).await?.into_iter();
         let xattrs = all.map(|one| (one.name, one.value)).collect();
         let new = like(old);
         let mut writer = self.backend.create(place.dir, new, &place.name).await?;
         let inode = writer.reserve().await?;
         let from = self.new_content(&place, new);
-        let (beginning, content, size) = match what {
-            Intent::Replace => {
-                let content = FileContent::new(from, writer);
-                (FileOrigin::Replace(old.inode), content, 0)
-            }
-            Intent::Overwrite | Intent::Change | Intent::Read => {
-                let content = FileContent::edited(from, writer, old);
-                let beginning = if self.settings.edit {
-                    FileOrigin::Edit(old.inode)
-                } else {
-                    FileOrigin::Overwrite(old.inode)
-                };
-                (beginning, content, old.size)
-            }
+        let content = FileContent::edited(from, writer, old);
+        let beginning = match what {
+            Intent::Replace => FileOrigin::Replace(old.inode),
+            Intent::Change => FileOrigin::Edit(old.inode),
+            Intent::Overwrite | Intent::Read => FileOrigin::Overwrite(old.inode),
         };
-        let time = if size == 0 { now() } else { old.mtime };
         let attributes = Attributes {
             inode,
-            size,
-            mtime: time,
-            ctime: time.max(old.ctime),
             links: 1,
             ..*old
         };
@@ -244,17 +292,18 @@ impl FileSystem {
             attributes,
             opener: who.pid,
             xattrs,
+            links: old.links,
         };
         let file = Arc::new(SharedFile::new(new, content));
         if let Err(known) = self.add_version(old.inode, &file) {
-            known.expect_opener(who.pid); // another process was faster
+            expect(&known); // another process was faster
             file.discard().await;
             return Ok(None);
         }
         self.invalidate_name(&file.place());
         self.reopening.begins(who.pid, asked);
         self.guard_directory(file.place().dir);
-        file.expect_opener(who.pid);
+        expect(&file);
         self.drop_unopened(file, REOPEN_MAX);
         Ok(None)
     }
@@ -341,12 +390,15 @@ impl FileSystem {
             place: place.clone(),
             beginning: match held {
                 Some(_) => FileOrigin::CreateHeld,
+                None if exclusive => FileOrigin::CreateReserved,
                 None => FileOrigin::Create,
             },
             attributes: fresh(inode, new),
             opener: who.pid,
             xattrs: Xattrs::new(),
+            links: 1,
         };
+        self.inherit_locks(&place, inode);
         let file = Arc::new(SharedFile::new(created, content));
         let file = match self.files.add(file.clone()) {
             Ok(file) => file,
@@ -369,6 +421,19 @@ impl FileSystem {
         let opened = self.join(who, &file, flags).await?;
         self.names.lock().looked_up(place, file.node);
         Ok((file.attributes(), opened))
+    }
+
+    /// A lock file is dropped when its creator is killed, but other processes may be waiting for
+    /// its lock. The next file of that name shares their lock.
+    fn inherit_locks(&self, place: &EntryName, new: InodeId) {
+        let old = self.names.lock().inode(place);
+        let dropped = old
+            .and_then(|old| self.files.get(old))
+            .filter(|file| file.is_removed());
+        if let Some(dropped) = dropped {
+            let old = dropped.node;
+            self.names.lock().next_version(NextVersion { old, new });
+        }
     }
 
     /// No descriptor of a file that is created to be read can fill it. So it appears at once,
@@ -404,6 +469,7 @@ impl FileSystem {
         let mut writer = self.backend.create(place.dir, new, &place.name).await?;
         let inode = writer.reserve().await?;
         let attributes = fresh(inode, new);
+        self.inherit_locks(&place, inode);
         publish_empty(writer, &place, attributes, Replace::Never).await?;
         self.names.lock().looked_up(place, inode);
         Ok(attributes)
@@ -426,11 +492,11 @@ impl FileSystem {
         }
         let what = match size {
             0 => Intent::Replace,
-            _ if self.settings.edit => Intent::Change,
+            _ if self.is_editable(who, old.inode).await? => Intent::Change,
             _ => return Err(Errno::ROFS),
         };
-        let begun = self.begin_version(who, old, what).await?;
-        let place = self.names.lock().place(old.inode).cloned();
+        let begun = self.begin_version(who, old.inode, what).await?;
+        let place = self.place_for(who, old.inode);
         let file = begun.or_else(|| self.files.at(&place?));
         // Another process may have it open: then the next lookup finds that file.
         if let Some(file) = file.filter(|file| !file.is_open()) {
@@ -439,7 +505,7 @@ impl FileSystem {
         Err(Errno::STALE)
     }
 
-    async fn resize_and_publish(
+    pub(super) async fn resize_and_publish(
         self: &Arc<Self>,
         who: Caller,
         file: &Arc<SharedFile>,

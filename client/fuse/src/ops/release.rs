@@ -78,7 +78,7 @@ impl FileSystem {
         if search.redirected {
             file.redirected();
         }
-        match file.flushed((owner, handle), search.finding) {
+        match file.flushed(who.pid, (owner, handle), search.finding) {
             OnFlush::Nothing => Ok(()),
             OnFlush::Fail(errno) => Err(errno),
             OnFlush::Publish => self.publish_closed(&file).await,
@@ -119,7 +119,7 @@ impl FileSystem {
         } else {
             CloseFinding::Unknown
         };
-        match file.flushed((owner, handle), finding) {
+        match file.flushed(0, (owner, handle), finding) {
             OnFlush::Fail(errno) => Err(errno),
             OnFlush::Nothing | OnFlush::Publish if killed => Err(Errno::INTR),
             // RELEASE adds the file to the backlog.
@@ -230,7 +230,9 @@ impl FileSystem {
             OnRelease::Publish if self.settings.write_behind => Some(self.backlog.add(&file)),
             OnRelease::Publish => Some(self.gates.close([file.place().dir, file.node])),
             OnRelease::Discard => {
-                file.abandon();
+                if file.abandon() {
+                    self.forget_file(&file); // readers may keep it, but new opens must not join it
+                }
                 self.files.update_names(&file);
                 None
             }

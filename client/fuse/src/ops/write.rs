@@ -175,7 +175,7 @@ impl FileSystem {
         match self.handles.get(handle) {
             Some(Handle::Shared(file, _)) => {
                 self.sync_closed(&file).await?;
-                if self.settings.edit {
+                if self.may_edit(file.place().dir).await? {
                     self.publish(&file).await
                 } else {
                     file.sync().await

@@ -51,6 +51,7 @@ impl FileSystem {
         };
         let change = SetattrRequest {
             size: None,
+            handle: None,
             attributes,
         };
         self.setattr(who, inode, change).await.map(drop)

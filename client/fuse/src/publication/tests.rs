@@ -78,6 +78,25 @@ fn a_killed_writer_leaves_nothing() {
 }
 
 #[test]
+fn a_killed_writer_keeps_what_it_closed_through_another_open() {
+    for (writes_on, expected) in [(false, OnRelease::Publish), (true, OnRelease::Discard)] {
+        let mut file = open();
+        file.opened(Access::Write);
+        file.changed();
+        file.flushed(DescriptorClose {
+            handle: 1,
+            ..by(SHELL, CloseFinding::DuplicateLeft)
+        });
+        assert_eq!(file.released(Access::Write), OnRelease::Nothing);
+        if writes_on {
+            file.changed();
+        }
+        file.flushed(by(SHELL, CloseFinding::Killed));
+        assert_eq!(file.released(Access::Write), expected);
+    }
+}
+
+#[test]
 fn a_killed_worker_does_not_take_back_what_its_parent_closed() {
     for finding in [CloseFinding::WriterLeft, CloseFinding::Unknown] {
         let mut file = open();

@@ -115,6 +115,11 @@ impl State {
         self.known = self.attributes;
         self.target = PublishTarget::Version { of: inode };
         self.overwrites = false;
+        self.followed = 0;
+        self.outdated_at = None;
+        if self.visible != Some(inode) {
+            self.opened_links = 1;
+        }
         Ok(self.visible.replace(inode))
     }
 }

@@ -7,22 +7,19 @@
 use std::sync::Arc;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DirectoryCursor, Replace};
+use eggs_proto::shard::Replace;
 use eggs_proto::{Attributes, InodeId, Name};
 
+use super::conflicts::other_name;
 use super::{PublishedFile, SharedFile, State};
 use crate::attr::now;
-use crate::backend::{ListDetail, ListFrom, Listing, PublishTarget, StorageBackend};
+use crate::backend::{PublishTarget, StorageBackend};
 use crate::content::FileContent;
 use crate::errno::{Errno, FsResult};
 use crate::ops::like;
 
 /// Most names that a file has besides its first one while it is being written.
 const FURTHER_NAMES_MAX: usize = 64;
-/// Entries of a directory that are listed at once to find a renamed file.
-const SEARCHED_PAGE: u32 = 1024;
-/// Most such lists.
-const SEARCHED_PAGES_MAX: usize = 100;
 
 impl State {
     fn has_name(&self, place: &EntryName) -> bool {
@@ -149,6 +146,7 @@ impl SharedFile {
     /// A name was removed or given to another file. Returns true if only this mount had it.
     pub async fn remove_name(&self, place: &EntryName) -> bool {
         let mut content = self.content.lock().await;
+        self.find_link(content.backend().as_ref(), place).await;
         let (here_only, is_last) = {
             let mut state = self.state.lock();
             if !state.has_name(place) {
@@ -180,6 +178,24 @@ impl SharedFile {
         here_only
     }
 
+    /// An empty file keeps its content under its hard links when it loses its first name.
+    async fn find_link(&self, backend: &dyn StorageBackend, lost: &EntryName) {
+        let is_needed = {
+            let state = self.state.lock();
+            let fills = state.target == PublishTarget::Content { of: self.node };
+            fills && state.place == *lost && state.further.is_empty() && state.attributes.links > 1
+        };
+        if is_needed && let Ok(Some(name)) = other_name(backend, lost, self.node).await {
+            self.state.lock().further.push(name);
+        }
+    }
+
+    /// Notes the file of the cluster that the first name hides, because this one was renamed over
+    /// it. Returns the same for the name before.
+    pub fn set_covers(&self, covers: Option<InodeId>) -> Option<InodeId> {
+        std::mem::replace(&mut self.state.lock().covers, covers)
+    }
+
     /// Renames a file that other clients do not see yet. Returns false if they do: then the cluster
     /// has to rename it first.
     pub async fn rename_unpublished(
@@ -207,6 +223,7 @@ impl SharedFile {
             (true, Replace::Never) => content.claim(target).await?,
             (true, _) => {
                 content.relocate(target.dir, target.name.clone()).await?;
+                content.end_claim().await?;
                 if source.dir != target.dir
                     && let Err(errno) = content.protect_directory().await
                 {
@@ -233,26 +250,6 @@ impl SharedFile {
         }
         self.state.lock().rename(source, target);
         Ok(())
-    }
-
-    /// Another client may have renamed the file within its directory, as `logrotate` does. Returns
-    /// true if so; the next publication uses the new name.
-    pub(super) async fn follow_rename(&self, content: &FileContent, place: &EntryName) -> bool {
-        let of = match self.state.lock().target {
-            PublishTarget::Version { of } | PublishTarget::Content { of } => of,
-            PublishTarget::Name(_) => return false,
-        };
-        match name_of(content.backend().as_ref(), place.dir, of).await {
-            Ok(Some(name)) if name != place.name => {
-                self.state.lock().place.name = name;
-                true
-            }
-            Ok(_) => false,
-            Err(errno) => {
-                tracing::debug!(%errno, "cannot tell whether a file was renamed");
-                false
-            }
-        }
     }
 
     /// Makes the further names lead to the version that was just published. `old` is what they
@@ -298,35 +295,6 @@ impl SharedFile {
     }
 }
 
-/// Searches a directory for a name of a file.
-async fn name_of(
-    backend: &dyn StorageBackend,
-    dir: InodeId,
-    file: InodeId,
-) -> FsResult<Option<Name>> {
-    let mut after = None;
-    for _ in 0..SEARCHED_PAGES_MAX {
-        let from = ListFrom {
-            dir,
-            after,
-            limit: SEARCHED_PAGE,
-            detail: ListDetail::Names,
-        };
-        let Listing { entries, more } = backend.list(from).await?;
-        if let Some(found) = entries.iter().find(|entry| entry.dentry.inode == file) {
-            return Ok(Some(found.name.clone()));
-        }
-        let Some(last) = entries.into_iter().last().filter(|_| more) else {
-            return Ok(None);
-        };
-        after = Some(DirectoryCursor {
-            hash: last.hash,
-            name: Some(last.name),
-        });
-    }
-    Ok(None)
-}
-
 impl State {
     /// The publication need not check that the name is free.
     fn is_reserved(&mut self) {
@@ -338,6 +306,7 @@ impl State {
     fn rename(&mut self, source: &EntryName, target: &EntryName) {
         if self.place == *source {
             self.place = target.clone();
+            self.outdated_at = None;
             self.is_reserved();
         } else if let Some(name) = self.further.iter_mut().find(|name| **name == source.name) {
             *name = target.name.clone();

@@ -7,9 +7,9 @@ use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::registry::RegistryRequest;
 use eggs_proto::shard::{
     AddName, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, HoldRequest,
-    LeaseRequest, Publish, PublishTarget, RemoveXattr, RenameDentry, ReserveFiles, ReserveName,
-    SetAttributes, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, ShareExtents,
-    UndeleteFile, UnlinkFile,
+    LeaseRequest, LockName, Publish, PublishTarget, RemoveXattr, RenameDentry, ReserveFiles,
+    ReserveName, SetAttributes, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest,
+    ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind};
 
@@ -175,6 +175,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
                 publishes(*dir, attributes, |new| AccessNeed::Rewrite(*of, new))
             }
         },
+        C::LockName(LockName { dir, .. }) => inside(*dir, Search),
         C::ReserveName(ReserveName { dir, .. }) => inside(*dir, Change),
         C::Unlink(UnlinkFile { dir, name, .. }) | C::AddName(AddName { dir, name, .. }) => {
             displacing(*dir, [name])

@@ -8,7 +8,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{ShardQuery, ShardReply, SnapshotKey};
 use eggs_proto::{
     AccessDenial, AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, DEPTH_MAX,
-    InodeId, Policy, PolicyKind, Refusal, Time,
+    FeatureLevel, InodeId, Policy, PolicyKind, Refusal, Time,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -216,12 +216,18 @@ impl AccessWatch {
     pub async fn inherited_policies(
         &self,
         mut dir: InodeId,
+        level: FeatureLevel,
         deadline: Deadline,
     ) -> CallResult<BTreeMap<PolicyKind, Policy>> {
         let mut found = BTreeMap::new();
         for _ in 0..DEPTH_MAX {
-            let answer = self.ask(&ShardQuery::Directory { dir }, deadline).await?;
-            let Ok(ShardReply::Directory(info)) = answer else {
+            // Shards of the first level do not know the other query.
+            let query = if level == FeatureLevel::FIRST {
+                ShardQuery::Directory { dir }
+            } else {
+                ShardQuery::DirectoryAtLevel { dir, level }
+            };
+            let Ok(ShardReply::Directory(info)) = self.ask(&query, deadline).await? else {
                 break;
             };
             for policy in info.policies {

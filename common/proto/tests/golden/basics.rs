@@ -58,7 +58,7 @@ fn files_and_policies() {
         scheme: Scheme { data: 2, parity: 3 },
     };
     pin!(
-        Policy[Snapshot, Extent, Class, Stripe, Inline, Age],
+        Policy[Snapshot, Extent, Class, Stripe, Inline, Age, Edit],
         [
             Policy::Snapshot(SnapshotPolicy { keep_ms: Some(1), keep_versions: None }),
             Policy::Extent(ExtentPolicy { rows: vec![row] }),
@@ -66,6 +66,7 @@ fn files_and_policies() {
             Policy::Stripe(StripePolicy { stripe_bytes: 1 }),
             Policy::Inline(InlinePolicy { inline_bytes_max: 1 }),
             Policy::Age(eggs_proto::AgePolicy { hdd_after_ms: Some(1) }),
+            Policy::Edit(eggs_proto::EditPolicy { allowed: true }),
         ],
         expect![[r#"
             Snapshot 00010100
@@ -74,10 +75,11 @@ fn files_and_policies() {
             Stripe 0301
             Inline 0401
             Age 050101
+            Edit 0601
         "#]]
     );
     pin!(
-        PolicyKind[Snapshot, Extent, Class, Stripe, Inline, Age],
+        PolicyKind[Snapshot, Extent, Class, Stripe, Inline, Age, Edit],
         [
             PolicyKind::Snapshot,
             PolicyKind::Extent,
@@ -85,6 +87,7 @@ fn files_and_policies() {
             PolicyKind::Stripe,
             PolicyKind::Inline,
             PolicyKind::Age,
+            PolicyKind::Edit,
         ],
         expect![[r#"
             Snapshot 00
@@ -93,6 +96,7 @@ fn files_and_policies() {
             Stripe 03
             Inline 04
             Age 05
+            Edit 06
         "#]]
     );
 }

@@ -9,12 +9,12 @@ use eggs_proto::shard::{
     CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
     DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DropReference,
     ErasedBlock, ExtentProofs, FinishHeal, GarbageErased, HealTarget, KeepAlive, LastContent,
-    LinkDirectory, LockDentry, LockPurpose, LockVersion, NewExtent, Publish, PublishTarget,
-    ReferenceReport, ReleaseAction, ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry,
-    Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles, ReserveName,
-    RestoreDentry, ReviveDirectory, ScrapForeign, ScrapTransient, SetAttributes, SetPolicy,
-    SetXattr, SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery,
-    ShareExtents, UndeleteFile, UnlinkFile,
+    LinkDirectory, LockAction, LockDentry, LockHolder, LockKind, LockName, LockPurpose,
+    LockVersion, NewExtent, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
+    RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReportReferences,
+    ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory, ScrapForeign,
+    ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
+    SettleTrees, ShardChange, ShardQuery, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::*;
@@ -179,6 +179,7 @@ fn shard_changes() {
             Reserve, ReserveName, SetXattr, RemoveXattr,
             Repair, ReportTrees, SettleTrees, AdvanceTime, BeginHeal, FinishHeal, ShareExtents,
             AddReference, DropReference, ReportReferences, SettleReferences, AssignToHdd,
+            LockName,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -254,6 +255,11 @@ fn shard_changes() {
             ShardChange::ReportReferences(ReportReferences { reports: vec![reference] }),
             ShardChange::SettleReferences(SettleReferences { reported: vec![reference] }),
             ShardChange::AssignToHdd(AssignToHdd { file: FILE, offset: 1 }),
+            ShardChange::LockName(LockName {
+                dir, name: eggs_proto::Name::new(*b"a").unwrap(),
+                holder: LockHolder { client: 1, serial: 2 },
+                action: LockAction::Take(LockKind::Exclusive),
+            }),
         ],
         expect![[r#"
             CreateTransient 008184808080808004a4030c0d011b000178
@@ -307,6 +313,20 @@ fn shard_changes() {
             ReportReferences 30018186808080808008020103
             SettleReferences 31018186808080808008020103
             AssignToHdd 32818680808080800801
+            LockName 338184808080808004016101020001
+        "#]]
+    );
+}
+
+#[test]
+fn actions_of_locks() {
+    pin!(
+        LockAction[Take, Renew, End],
+        [LockAction::Take(LockKind::Shared), LockAction::Renew, LockAction::End],
+        expect![[r#"
+            Take 0000
+            Renew 01
+            End 02
         "#]]
     );
 }

@@ -9,7 +9,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{
     AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, DirectoryUse,
-    GroupId, InodeId, Ownership, Refusal, ShardId, decode_request,
+    FeatureLevel, GroupId, InodeId, Ownership, Refusal, ShardId, decode_request,
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::Peer;
@@ -56,7 +56,9 @@ impl ShardService {
         }
         match self.answer_audited(node, peer, caller, body).await? {
             ShardReply::Directory(info) => {
-                let info = self.as_root(identity, info, deadline).await?;
+                let info = self
+                    .as_root(identity, info, level_of(&call), deadline)
+                    .await?;
                 Ok(ShardReply::Directory(info))
             }
             // The next request of the client shows whether it may search the next directory.
@@ -219,6 +221,7 @@ impl ShardService {
         &self,
         identity: &ClientIdentity,
         mut info: DirectoryInfo,
+        level: FeatureLevel,
         deadline: Deadline,
     ) -> CallResult<DirectoryInfo> {
         let dir = info.attributes.inode;
@@ -227,11 +230,23 @@ impl ShardService {
         }
         let mut policies = self
             .access
-            .inherited_policies(info.parent, deadline)
+            .inherited_policies(info.parent, level, deadline)
             .await?;
         policies.extend(info.policies.into_iter().map(|own| (own.kind(), own)));
         info.policies = policies.into_values().collect();
         info.parent = dir;
         Ok(info)
     }
+}
+
+/// The level whose policies the client can read.
+const fn level_of(call: &ShardCall) -> FeatureLevel {
+    if let ShardRequest::Query(query)
+    | ShardRequest::QueryAny(query)
+    | ShardRequest::QueryPlaced { query, .. } = &call.request
+        && let ShardQuery::DirectoryAtLevel { level, .. } = query
+    {
+        return *level;
+    }
+    FeatureLevel::FIRST
 }

@@ -2,18 +2,20 @@
 
 use eggs_proto::audit::{RecountFrom, ShardRepair};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::LockAction::{End, Renew, Take};
+use eggs_proto::shard::LockKind::{Exclusive, Shared};
 use eggs_proto::shard::{
     AbandonDirectory, AddHole, AddInline, AddName, AddReference, AdvanceTime, AssignToHdd,
     BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot, CreateDirectory,
     CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient,
     DetachDirectory, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs, FinishHeal,
-    GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockPurpose,
-    LockVersion, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
-    RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReportReferences,
-    ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory, ScrapForeign,
-    ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
-    SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, SnapshotKey, UndeleteFile,
-    UnlinkFile,
+    GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockHolder,
+    LockName, LockPurpose, LockVersion, Publish, PublishTarget, ReferenceReport, ReleaseAction,
+    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks,
+    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory,
+    ScrapForeign, ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
+    SettleReferences, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents,
+    SnapshotKey, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -365,6 +367,15 @@ impl ChangeGenerator {
                 value: vec![1; self.below(70_000) as usize],
                 mode: [XattrMode::Set, XattrMode::Create, XattrMode::Replace]
                     [self.below(3) as usize],
+            }),
+            12 if self.below(2) == 0 => C::LockName(LockName {
+                dir: self.dir(),
+                name: self.name(),
+                holder: LockHolder {
+                    client: self.below(2),
+                    serial: 0,
+                },
+                action: [Take(Shared), Take(Exclusive), Renew, End][self.below(4) as usize],
             }),
             12 => C::RemoveXattr(RemoveXattr {
                 inode: self.dir_or_inode(),

@@ -25,6 +25,7 @@ pub(crate) mod garbage_erased;
 pub(crate) mod keep_alive;
 pub(crate) mod link_directory;
 pub(crate) mod lock_dentry;
+pub(crate) mod lock_name;
 pub(crate) mod lock_version;
 pub(crate) mod publish;
 pub(crate) mod release_dentry;

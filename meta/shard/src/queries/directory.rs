@@ -10,12 +10,9 @@ use crate::state::StateReader;
 /// Leaves out the policies that a program of this level could not read.
 pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, level: FeatureLevel) -> OpReply {
     let mut record = read.directory(dir)?;
-    record.policies.retain(|policy| {
-        policy
-            .kind()
-            .feature()
-            .is_none_or(|needed| level.permits(&needed))
-    });
+    record
+        .policies
+        .retain(|policy| policy.kind().is_known_at(level));
     Ok(ShardReply::Directory(DirectoryInfo {
         attributes: InodeRecord::Directory(record.clone()).attributes(dir),
         parent: record.parent,

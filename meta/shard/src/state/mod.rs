@@ -7,6 +7,7 @@ mod directory;
 mod extents;
 mod inodes;
 mod links;
+mod locks;
 #[cfg(feature = "next-level")]
 pub(crate) mod next_level;
 mod recount;

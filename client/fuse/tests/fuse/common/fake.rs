@@ -341,7 +341,7 @@ impl StorageBackend for Fake {
         inner
             .inodes
             .get(&inode)
-            .map(|found| found.attributes)
+            .map(|_| inner.shown(inode))
             .ok_or(Errno::NOENT)
     }
 
@@ -566,6 +566,10 @@ impl StorageBackend for Fake {
             inner.holds.insert(place.clone(), (self.client, hold.id));
         }
         free
+    }
+
+    async fn may_have_name(&self, _lost: &EntryName, inode: InodeId) -> FsResult<bool> {
+        Ok(self.lock().has_name(inode))
     }
 
     async fn space(&self, _dir: InodeId) -> FsResult<FreeSpace> {

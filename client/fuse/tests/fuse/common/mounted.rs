@@ -5,6 +5,7 @@ use std::process::{Command, Output};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use eggs_fuse::file_locks::FlockScope;
 use eggs_fuse::mount::{Access, Mount, mount};
 use eggs_fuse::{FileSystem, MountSettings};
 use tempfile::TempDir;
@@ -55,6 +56,7 @@ impl Mounted {
         let settings = MountSettings {
             cache: options.cache,
             edit: options.edit,
+            flock: FlockScope::Mount,
             write_behind: options.write_behind,
             inode32: options.inode32,
             spool_dir: Arc::from(spool.as_path()),

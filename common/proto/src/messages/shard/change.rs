@@ -6,6 +6,7 @@ use super::arguments::{
     AddExtent, DirectoryOutcome, ErasedBlock, HealTarget, LockPurpose, NewExtent, Publish,
     ReleaseAction, Replace, ShareExtents, SnapshotKey,
 };
+use super::lock::LockName;
 use super::reply::{
     JobProgress, LockedDentry, NewDentry, NewTransient, PlacedBlock, ShardReply, SharedExtents,
     StartedFile,
@@ -87,6 +88,7 @@ macro_rules! shard_changes {
             ReportReferences(ReportReferences) -> (),
             SettleReferences(SettleReferences) -> (),
             AssignToHdd(AssignToHdd) -> (),
+            LockName(LockName) -> (),
         }
     };
 }

@@ -4,6 +4,7 @@ mod arguments;
 mod change;
 mod hold;
 mod lease;
+mod lock;
 mod place;
 mod query;
 mod reply;
@@ -20,6 +21,7 @@ pub use arguments::{
 pub use change::*;
 pub use hold::HoldRequest;
 pub use lease::{Lease, LeaseRequest, LeasedName, LeasedNames};
+pub use lock::{LockAction, LockHolder, LockKind, LockName};
 pub use place::FilePlace;
 pub use query::{DirectoryCursor, ShardQuery};
 pub use reply::{

@@ -87,6 +87,7 @@ impl Touched {
             | C::DropReference { .. }
             | C::ReportReferences { .. }
             | C::AssignToHdd(_)
+            | C::LockName(_)
             | C::SettleReferences { .. }
             | C::GarbageErased { .. }
             | C::ReportTrees { .. }
