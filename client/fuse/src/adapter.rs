@@ -22,8 +22,8 @@ use tokio_util::task::TaskTracker;
 
 use crate::acl;
 use crate::answers::{
-    GENERATION, STATFS_BYTES, answer_empty, answer_made, answer_xattr, entry_name, mode_of, named,
-    nothing_known, open_flags, shown_attr, shown_number, taken, ttl,
+    GENERATION, STATFS_BYTES, answer_empty, answer_made, answer_xattr, entry_name, listed, mode_of,
+    named, nothing_known, open_flags, shown_attr, shown_number, taken, ttl,
 };
 use crate::attr::{file_attr, file_type, inode, new_time, node};
 use crate::backend::{ListDetail, RenameRequest};
@@ -550,7 +550,6 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Readdirplus, req);
         let inode = take!(inode(ino), reply);
         let directory = take!(self.fs.directory(fh.0), reply);
-        let cache = self.fs.settings.cache;
         self.query((request, req), &[inode], |fs| async move {
             // The kernel counts references when it gets the answer. A killed process gets none.
             let mut told = Vec::new();
@@ -558,7 +557,7 @@ impl Filesystem for FuseAdapter {
                 let (inode, name) = named(&item);
                 let (attr, ttl) = match &item {
                     DirectoryItem::Entry(entry) => match &entry.dentry.attributes {
-                        Some(known) => (file_attr(&fs.backlog.shown(*known)), cache),
+                        Some(known) => listed(&fs, *known),
                         None => (nothing_known(inode), Duration::ZERO),
                     },
                     DirectoryItem::Dot(_) | DirectoryItem::Dots(_) => {

@@ -40,9 +40,24 @@ pub(crate) fn shown_attr(fs: &FileSystem, seen: &SeenAttributes) -> FileAttr {
     }
 }
 
-/// How long the kernel may use attributes.
-pub(crate) const fn ttl(seen: &SeenAttributes, cache: Duration) -> Duration {
-    if seen.pending { Duration::ZERO } else { cache }
+/// How long the kernel may use attributes. The mount has to see each lookup of a hard link, because
+/// an open does not say which name it changes.
+pub(crate) fn ttl(seen: &SeenAttributes, cache: Duration) -> Duration {
+    let is_link = seen.attributes.links > 1 && !seen.attributes.inode.is_directory();
+    if seen.pending || is_link {
+        Duration::ZERO
+    } else {
+        cache
+    }
+}
+
+/// Attributes of a listed entry, and how long the kernel may use them.
+pub(crate) fn listed(fs: &FileSystem, attributes: Attributes) -> (fuser::FileAttr, Duration) {
+    let seen = SeenAttributes {
+        pending: fs.files.get(attributes.inode).is_some(),
+        ..SeenAttributes::published(fs.backlog.shown(attributes))
+    };
+    (file_attr(&seen.attributes), ttl(&seen, fs.settings.cache))
 }
 
 impl From<Errno> for fuser::Errno {

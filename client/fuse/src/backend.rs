@@ -7,12 +7,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use eggs_client::{NameLock, Sought};
-use eggs_proto::shard::{DirectoryCursor, ListEntry, LockKind, Replace};
+use eggs_proto::shard::{DirectoryCursor, ListEntry, Replace};
 use eggs_proto::{
     AttributeChange, Attributes, InodeId, Name, NewAttributes, Xattr, XattrMode, XattrName,
 };
 
 use crate::errno::{Errno, FsResult};
+use crate::file_locks::LockRequest;
 use crate::xattrs::Xattrs;
 use eggs_proto::cdc::EntryName;
 
@@ -91,11 +92,11 @@ pub trait StorageBackend: Send + Sync + 'static {
     /// The same for a free name. No other client can take it until the hold ends. Returns false if
     /// the name may be in use: then nothing is held.
     async fn hold_free_name(&self, place: &EntryName, hold: NameHold) -> bool;
-    /// A file has lost a name. Returns false if it was removed or replaced there, and true if it
-    /// may have moved or have other names.
-    async fn may_have_name(&self, lost: &EntryName, inode: InodeId) -> FsResult<bool>;
-    /// Takes an advisory lock against other clients; `None` if one of them has it.
-    async fn try_lock(&self, _place: EntryName, _kind: LockKind) -> FsResult<Option<NameLock>> {
+    /// Finds out why a name takes no new content for an inode.
+    async fn fate(&self, place: &EntryName, inode: InodeId) -> FsResult<VersionFate>;
+    /// Takes an advisory lock against other clients, and against other files of this one. `None` if
+    /// one of them has it.
+    async fn try_lock(&self, _place: EntryName, _lock: LockRequest) -> FsResult<Option<NameLock>> {
         Err(Errno::NOLCK)
     }
     /// Returns true if the policy of a directory lets programs change its files.
@@ -112,6 +113,17 @@ pub trait StorageBackend: Send + Sync + 'static {
     }
     /// How much fits into a directory.
     async fn space(&self, dir: InodeId) -> FsResult<FreeSpace>;
+}
+
+/// What another client has done to a version of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VersionFate {
+    /// It has given the name other content.
+    Replaced,
+    /// It has removed the last name.
+    Removed,
+    /// The version may have another name.
+    Moved,
 }
 
 /// For how long other clients wait for a name.

@@ -10,7 +10,6 @@ use eggs_client::{
     Client, ClientError, FileReader, FileWriter, NameLock, Publication, RenameEntry, Sought,
 };
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::LockKind;
 use eggs_proto::{
     AttributeChange, Attributes, InodeId, Name, NewAttributes, QuotaCharge, Refusal, Time, Xattr,
     XattrMode, XattrName, shard,
@@ -19,9 +18,10 @@ use eggs_proto::{
 use crate::attr::now;
 use crate::backend::{
     ContentReader, ContentWriter, FreeSpace, ListDetail, ListFrom, Listing, NameHold, PublishError,
-    PublishRequest, PublishTarget, RenameRequest, StorageBackend,
+    PublishRequest, PublishTarget, RenameRequest, StorageBackend, VersionFate,
 };
 use crate::errno::{Errno, FsResult};
+use crate::file_locks::LockRequest;
 use crate::mount_metrics;
 
 /// Old versions of a name that the mount reads to learn what became of a file.
@@ -66,6 +66,43 @@ impl Cluster {
             dir: self.inside(place.dir),
             name: place.name.clone(),
         }
+    }
+
+    /// Reads the history of a name. A version was replaced if the next one began when it ended.
+    async fn find_fate(
+        &self,
+        EntryName { dir, name }: EntryName,
+        inode: InodeId,
+    ) -> Result<VersionFate, ClientError> {
+        let current = match self.client.lookup(dir, &name).await {
+            Ok(current) if current.inode == inode => return Ok(VersionFate::Replaced), // filled
+            Ok(current) => Some(current.created),
+            Err(error) if error.is_not_found() => None,
+            Err(error) => return Err(error),
+        };
+        // No name of a file is older than the file.
+        let created = self.client.stat(inode).await?.created;
+        let created_ms = u64::try_from(created.0 / 1_000_000).unwrap_or(0);
+        let after = shard::SnapshotKey {
+            hash: name.hash_in(dir),
+            name: name.clone(),
+            created: Time(created_ms.saturating_sub(1)),
+        };
+        let page = self.client.snapshots(dir, Some(after), SEARCHED_VERSIONS);
+        let mut versions = page.await?.snapshots;
+        versions.retain(|version| version.key.name == name);
+        let Some(at) = versions.iter().rposition(|version| version.inode == inode) else {
+            return Ok(VersionFate::Moved);
+        };
+        let next = versions
+            .get(at + 1)
+            .map(|next| next.key.created)
+            .or(current);
+        Ok(match &versions[at] {
+            version if next == Some(version.removed) => VersionFate::Replaced,
+            version if version.owned => VersionFate::Removed,
+            _ => VersionFate::Moved,
+        })
     }
 
     fn shown(&self, attributes: Attributes) -> Attributes {
@@ -307,34 +344,20 @@ impl StorageBackend for Cluster {
         held.is_ok()
     }
 
-    async fn may_have_name(&self, lost: &EntryName, inode: InodeId) -> FsResult<bool> {
-        let EntryName { dir, name } = self.place(lost);
-        let search = async {
-            // No name of a file is older than the file.
-            let created = self.client.stat(inode).await?.created;
-            let created_ms = u64::try_from(created.0 / 1_000_000).unwrap_or(0);
-            let after = shard::SnapshotKey {
-                hash: name.hash_in(dir),
-                name,
-                created: Time(created_ms.saturating_sub(1)),
-            };
-            self.client
-                .snapshots(dir, Some(after), SEARCHED_VERSIONS)
-                .await
-        };
-        match search.await {
-            Ok(page) => Ok(!page
-                .snapshots
-                .iter()
-                .any(|old| old.inode == inode && old.owned)),
-            Err(ClientError::Refused(Refusal::NotFound)) => Ok(false),
-            Err(ClientError::Refused(Refusal::Denied(_))) => Ok(true),
+    async fn fate(&self, place: &EntryName, inode: InodeId) -> FsResult<VersionFate> {
+        match self.find_fate(self.place(place), inode).await {
+            Ok(fate) => Ok(fate),
+            Err(ClientError::Refused(Refusal::NotFound)) => Ok(VersionFate::Removed),
+            Err(ClientError::Refused(Refusal::Denied(_))) => Ok(VersionFate::Moved),
             Err(error) => Err(told(error)),
         }
     }
 
-    async fn try_lock(&self, place: EntryName, kind: LockKind) -> FsResult<Option<NameLock>> {
-        let taken = self.client.try_lock(self.place(&place), kind).await;
+    async fn try_lock(&self, place: EntryName, lock: LockRequest) -> FsResult<Option<NameLock>> {
+        let taken = self
+            .client
+            .try_lock(self.place(&place), lock.kind, lock.file.get())
+            .await;
         taken.map_err(|error| {
             let remedy = match error {
                 ClientError::Refused(Refusal::Unsupported) => ": run `eggscli upgrade finish`",

@@ -54,7 +54,7 @@ pub struct FileLocks {
     table: Mutex<LockTable>,
     freed: Notify,
     /// By handle.
-    in_cluster: Mutex<HashMap<u64, (LockKind, NameLock)>>,
+    in_cluster: Mutex<HashMap<u64, NameLock>>,
 }
 
 #[derive(Debug, Default)]
@@ -108,19 +108,18 @@ impl FileLocks {
     }
 
     /// Notes that the lock of a handle also excludes other mounts.
-    pub fn add_cluster_lock(&self, request: LockRequest, lock: NameLock) {
-        let held = (request.kind, lock);
-        self.in_cluster.lock().insert(request.handle, held);
-    }
-
-    /// The kind of the lock by which a handle excludes other mounts.
-    pub fn kind_in_cluster(&self, handle: u64) -> Option<LockKind> {
-        self.in_cluster.lock().get(&handle).map(|(kind, _)| *kind)
+    pub fn add_cluster_lock(&self, handle: u64, lock: NameLock) {
+        self.in_cluster.lock().insert(handle, lock);
     }
 
     /// Removes that lock from the table. It lasts until the caller ends it.
     pub fn take_cluster_lock(&self, handle: u64) -> Option<NameLock> {
-        self.in_cluster.lock().remove(&handle).map(|(_, lock)| lock)
+        self.in_cluster.lock().remove(&handle)
+    }
+
+    /// The same for all handles.
+    pub fn take_cluster_locks(&self) -> impl Iterator<Item = NameLock> + use<> {
+        std::mem::take(&mut *self.in_cluster.lock()).into_values()
     }
 
     /// Ends the lock of a handle within this mount, if it has one.

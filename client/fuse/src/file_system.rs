@@ -152,6 +152,13 @@ impl FileSystem {
 
     /// Forgets a file that no process has open. The kernel may keep pages of it.
     pub(crate) fn forget_file(&self, file: &Arc<SharedFile>) {
+        let is_known = self
+            .files
+            .get(file.node)
+            .is_some_and(|known| Arc::ptr_eq(&known, file));
+        if is_known && file.has_left_node() {
+            self.names.lock().supersede(file.node);
+        }
         self.files.remove(file);
         if file.may_be_mapped() {
             self.note_unclean(file.node);

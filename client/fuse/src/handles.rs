@@ -1,6 +1,6 @@
 //! Open files and directories by the number that the kernel carries for us.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -12,6 +12,9 @@ use crate::directory::OpenDirectory;
 use crate::errno::FsResult;
 use crate::publication::Access;
 use crate::shared_file::SharedFile;
+
+/// Most readers of a file that one open looks at.
+const READERS_MAX: usize = 32;
 
 /// What is open.
 #[derive(Clone)]
@@ -60,6 +63,8 @@ impl EmptyFile {
 pub struct HandleTable {
     next: AtomicU64,
     open: Mutex<HashMap<u64, Handle>>,
+    /// The thread that opened each [`Handle::Read`], by inode and handle.
+    readers: Mutex<BTreeMap<(InodeId, u64), u32>>,
 }
 
 impl HandleTable {
@@ -70,6 +75,24 @@ impl HandleTable {
         number
     }
 
+    /// Adds a handle by which a thread reads a published file.
+    pub fn add_reader(&self, reader: Arc<dyn ContentReader>, thread: u32) -> u64 {
+        let inode = reader.inode();
+        let number = self.add(Handle::Read(reader));
+        self.readers.lock().insert((inode, number), thread);
+        number
+    }
+
+    /// The threads that opened the newest handles of a published file.
+    pub fn readers_of(&self, inode: InodeId) -> Vec<u32> {
+        let readers = self.readers.lock();
+        let newest = readers.range((inode, 0)..=(inode, u64::MAX)).rev();
+        newest
+            .take(READERS_MAX)
+            .map(|(_, thread)| *thread)
+            .collect()
+    }
+
     /// The handle of a number.
     pub fn get(&self, number: u64) -> Option<Handle> {
         self.open.lock().get(&number).cloned()
@@ -77,6 +100,10 @@ impl HandleTable {
 
     /// Ends a handle.
     pub fn remove(&self, number: u64) -> Option<Handle> {
-        self.open.lock().remove(&number)
+        let handle = self.open.lock().remove(&number);
+        if let Some(Handle::Read(reader)) = &handle {
+            self.readers.lock().remove(&(reader.inode(), number));
+        }
+        handle
     }
 }

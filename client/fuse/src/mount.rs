@@ -162,13 +162,16 @@ impl Mount {
         }
     }
 
-    /// Waits until all closed files are stored, at most for `patience`.
+    /// Waits for requests and closed files, and ends locks; each at most for `patience`.
     pub async fn store_files(&self, patience: Duration) {
+        self.tasks.close();
+        let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
         let stored = tokio::time::timeout(patience, self.fs.all_stored()).await;
         if stored.is_err() {
             let files = self.fs.files_being_written();
             tracing::warn!(files, "the cluster does not answer: closed files are lost");
         }
+        let _ = tokio::time::timeout(patience, self.fs.unlock_all_in_cluster()).await;
     }
 
     /// Unmounts, lazily if it is in use, and waits at most `patience` for requests under way.
@@ -185,7 +188,6 @@ impl Mount {
         } else {
             let _ = tokio::time::timeout(Duration::from_secs(1), self.ended()).await;
         }
-        let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
         self.store_files(patience).await;
     }
 }

@@ -33,6 +33,8 @@ struct KnownInode {
     former: Option<EntryName>,
     /// Its last known name was removed by this mount.
     removed: bool,
+    /// This mount has published newer content of the file as another inode.
+    superseded: bool,
     lookups: u64,
 }
 
@@ -92,6 +94,20 @@ impl NameTable {
     /// Returns true if this mount has removed all names that it knew.
     pub fn is_removed(&self, inode: InodeId) -> bool {
         self.inodes.get(&inode).is_some_and(|known| known.removed)
+    }
+
+    /// The names of an inode lead to a newer version now, although the kernel was told otherwise.
+    pub fn supersede(&mut self, inode: InodeId) {
+        if let Some(known) = self.inodes.get_mut(&inode) {
+            known.superseded = true;
+        }
+    }
+
+    /// Returns true after [`NameTable::supersede`], until a lookup finds the inode again.
+    pub fn is_superseded(&self, inode: InodeId) -> bool {
+        self.inodes
+            .get(&inode)
+            .is_some_and(|known| known.superseded)
     }
 
     /// The name was removed, not given to another inode.
@@ -163,6 +179,7 @@ impl NameTable {
             self.places.remove(&oldest);
         }
         known.removed = false;
+        known.superseded = false;
         known.places.push(place.clone());
         self.places.insert(place, inode);
     }

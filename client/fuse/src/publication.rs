@@ -106,6 +106,8 @@ pub struct PublicationState {
     /// Whether a process wrote since the file was last published.
     written: bool,
     killed: bool,
+    /// Whether a process was killed that had written since the file was last published.
+    writer_killed: bool,
     /// Whether it is the standard output or error of a program.
     redirected: bool,
     /// Whether its name is gone: later content stays invisible.
@@ -165,6 +167,7 @@ impl PublicationState {
             writes: 0,
             written: false,
             killed: false,
+            writer_killed: false,
             redirected: false,
             removed: false,
         }
@@ -230,6 +233,11 @@ impl PublicationState {
         self.writers > 0
     }
 
+    /// Returns true if more than one is open.
+    pub fn has_several_writers(&self) -> bool {
+        self.writers > 1
+    }
+
     /// FLUSH: a process closed one descriptor.
     pub fn flushed(&mut self, closing: DescriptorClose) -> OnFlush {
         if let PublicationStage::Failed(errno) = self.stage {
@@ -263,6 +271,7 @@ impl PublicationState {
         let key = (closing.owner, closing.handle);
         match closing.finding {
             CloseFinding::Killed => {
+                self.writer_killed |= acknowledges;
                 self.closed.remove(&closing.handle);
                 let earlier = self.unseen.remove(&key);
                 self.redirected |= earlier.is_some_and(|close| close.looks_redirected(self.writes));
@@ -294,10 +303,14 @@ impl PublicationState {
         if self.writers > 0 || access == Access::Read {
             return OnRelease::Nothing;
         }
+        // Out of sight, a close after the last write may be that of the process that wrote.
+        let keeps = |close: &UnseenClose| {
+            close.acknowledges || close.writes == self.writes && !self.writer_killed
+        };
         let is_acknowledged = self.acknowledged
             || self.closed_by_users
             || !self.closed.is_empty()
-            || self.unseen.values().any(|close| close.acknowledges);
+            || self.unseen.values().any(keeps);
         let wanted = !self.killed || is_acknowledged || self.redirected;
         match self.stage {
             PublicationStage::Published => OnRelease::Nothing,
@@ -311,6 +324,7 @@ impl PublicationState {
         if self.stage == PublicationStage::Pending {
             self.stage = PublicationStage::Published;
             self.written = false;
+            self.writer_killed = false;
             self.acknowledged = false;
             let closes = self.unseen.values_mut();
             closes.for_each(|close| close.acknowledges = false);

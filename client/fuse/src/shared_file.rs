@@ -71,12 +71,12 @@ struct State {
     /// Whether all content is new since the file was opened or published, so that it may replace
     /// any other version.
     overwrites: bool,
+    /// Whether a second process has truncated it since then. Its writes may follow the publication.
+    truncated_again: bool,
     /// Whether another client may create the same name meanwhile.
     shares_name: bool,
     /// See [`SharedFile::set_covers`].
     covers: Option<InodeId>,
-    /// The number of names that the file had when it was opened.
-    opened_links: u32,
     /// How often the next publication has searched for another name.
     followed: u32,
     /// A name that another client has taken from the file, while it was unchanged.
@@ -155,8 +155,6 @@ pub struct NewSharedFile {
     pub opener: u32,
     /// Extended attributes of the version that it replaces.
     pub xattrs: Xattrs,
-    /// Its number of names in the cluster.
-    pub links: u32,
 }
 
 /// A file became visible.
@@ -202,7 +200,7 @@ impl SharedFile {
                 overwrites: false,
                 shares_name: matches!(from.beginning, FileOrigin::Create),
                 covers: None,
-                opened_links: from.links,
+                truncated_again: false,
                 followed: 0,
                 outdated_at: None,
                 publication,
@@ -234,6 +232,9 @@ impl SharedFile {
     /// A thread opened it.
     pub fn opened(&self, thread: u32, access: Access) {
         let mut state = self.state.lock();
+        if access == Access::Write && state.publication.is_unchanged() {
+            state.overwrites = false; // it builds on what is published, unless it truncates
+        }
         state.publication.opened(access);
         state.mapping.reopened();
         let expected = state
@@ -346,6 +347,14 @@ impl SharedFile {
         has_name && state.visible == Some(self.node)
     }
 
+    /// Returns true if its content was published as another inode than the kernel knows.
+    pub fn has_left_node(&self) -> bool {
+        let state = self.state.lock();
+        state.changed
+            && !state.publication.is_removed()
+            && state.visible.is_some_and(|visible| visible != self.node)
+    }
+
     /// Returns true if it is removed or abandoned.
     pub fn is_removed(&self) -> bool {
         self.state.lock().publication.is_removed()
@@ -365,7 +374,7 @@ impl SharedFile {
     pub fn shown_number(&self, thread: u32) -> InodeId {
         let state = self.state.lock();
         let shown = state.number(self.node);
-        if state.original == self.node || !state.changed {
+        if state.original == self.node {
             return shown;
         }
         let openers = state.openers.clone();
@@ -373,6 +382,15 @@ impl SharedFile {
         let mut openers = openers.iter();
         let opener = openers.find(|opener| process::is_same(thread, opener.thread));
         opener.map_or(shown, |opener| opener.number)
+    }
+
+    /// An opener also has the version before open for reading. It sees the new number from its open
+    /// on, and so learns that its other descriptor is outdated. Blosc2 relies on that.
+    pub fn show_new_number(&self, thread: u32) {
+        let openers = &mut self.state.lock().openers;
+        if let Some(opener) = openers.iter_mut().find(|opener| opener.thread == thread) {
+            opener.number = self.node;
+        }
     }
 
     /// Writes; at the end if `offset` is `None`.
@@ -415,6 +433,7 @@ impl SharedFile {
         let mut content = self.content.lock().await;
         if size == 0 {
             let mut state = self.state.lock();
+            state.truncated_again = state.overwrites;
             state.overwrites = true;
             state.fixed = false;
         }

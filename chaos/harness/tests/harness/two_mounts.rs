@@ -16,7 +16,9 @@ const KINDS_OF_LOCKS: &str = "flock -s $A/lock flock -n -s $B/lock true
     refused flock -s $A/lock flock -n -x $B/lock true
     refused flock -x $A/lock flock -n -s $B/lock true
     refused flock -x $A/lock flock -w 0.2 $B/lock true
-    flock -x $A/lock flock -n -x $B/another true";
+    flock -x $A/lock flock -n -x $B/another true
+    echo content > $A/lock
+    refused flock $A/lock sh -c \"echo new > $B/lock; flock -n $A/lock true\"";
 
 const EDITS: &str = r#"mkdir -p $A/d; echo one > $A/d/f
     refused sh -c "echo no >> $A/d/f"
@@ -29,6 +31,11 @@ const MOVES: &str = r#"change="import os, sys
 with open('$A/d/f', 'a') as file: file.write('x'); file.flush(); exec(sys.argv[1])"
     refused python3 -c "$change" "os.rename('$B/d/f', '$B/moved')"
     mv $A/moved $A/d/f
+    refused python3 -c "$change" "os.system('echo B >> $B/d/f; mv $B/d/f $B/d/g')"
+    mv $A/d/g $A/d/f
+    refused python3 -c "$change" "os.system('ln $B/d/f $B/d/backup; echo B >> $B/d/f')"
+    python3 -c "$change" "os.system('mv $B/d/f $B/d/rotated; touch $B/d/f')"
+    test "$(tail -qc1 $A/d/rotated $A/d/backup $A/d/f)" = x
     python3 -c "$change" "os.unlink('$B/d/f')"
     test ! -e $A/d/f"#;
 

@@ -28,8 +28,8 @@ impl NameLock {
 }
 
 impl Client {
-    /// Takes an advisory lock on a name, which need not exist. Returns `None` if another client has
-    /// a conflicting one. Locks of this client and its clones never conflict with each other.
+    /// Takes an advisory lock on a name, which need not exist. Returns `None` if there is a
+    /// conflicting one. Locks of this client and its clones with the same `group` never conflict.
     ///
     /// The lock expires if the client cannot reach the shard for
     /// [`LOCK_LEASE_MS`](eggs_proto::LOCK_LEASE_MS). It also stays that long if this call fails or
@@ -41,13 +41,14 @@ impl Client {
         &self,
         place: EntryName,
         kind: LockKind,
+        group: u64,
     ) -> Result<Option<NameLock>, ClientError> {
         static SERIAL: AtomicU64 = AtomicU64::new(0);
         let request = LockName {
             dir: place.dir,
             name: place.name,
             holder: LockHolder {
-                client: self.inner.leases.client(),
+                client: self.inner.leases.client() ^ group,
                 serial: SERIAL.fetch_add(1, Ordering::Relaxed),
             },
             action: LockAction::Take(kind),

@@ -58,7 +58,7 @@ impl FileSystem {
         }
         if let Some(size) = change.size {
             let current = self.backend.stat(inode).await?;
-            if size != current.size {
+            if size != current.size || self.names.lock().is_superseded(inode) {
                 self.resize(who, &current, size).await?;
             }
         }

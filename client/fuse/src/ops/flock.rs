@@ -27,16 +27,22 @@ impl FileSystem {
         kind: Option<LockKind>,
         signal: Option<InterruptWatch>,
     ) -> FsResult<()> {
-        if kind.is_some() && self.locks.kind_in_cluster(handle) == kind {
-            return Ok(());
-        }
-        let ended = self.unlock_in_cluster(handle).await;
         let Some(kind) = kind else {
+            let ended = self.unlock_in_cluster(handle).await;
             self.locks.unlock(handle);
             return ended;
         };
         let file = self.names.lock().version_key(inode);
         let request = LockRequest { handle, file, kind };
+        // The old lock covers the first attempt, so that no other host comes in between.
+        if let Some(before) = self.locks.take_cluster_lock(handle) {
+            let is_taken =
+                self.locks.try_lock(request) && self.lock_in_cluster(inode, request).await?;
+            before.unlock().await;
+            if is_taken {
+                return Ok(());
+            }
+        }
         let Some(signal) = signal else {
             return self.try_lock(inode, request).await;
         };
@@ -82,13 +88,19 @@ impl FileSystem {
         let Some(place) = place else {
             return Ok(true); // other hosts cannot open a removed file
         };
-        let taken = self.backend.try_lock(place, request.kind).await;
+        let taken = self.backend.try_lock(place, request).await;
         if let Ok(Some(lock)) = taken {
-            self.locks.add_cluster_lock(request, lock);
+            self.locks.add_cluster_lock(request.handle, lock);
             return Ok(true);
         }
         self.locks.unlock(request.handle);
         taken.map(|_| false)
+    }
+
+    /// Ends all locks in the cluster, because the mount ends.
+    pub async fn unlock_all_in_cluster(&self) {
+        let locks = self.locks.take_cluster_locks();
+        futures::future::join_all(locks.map(eggs_client::NameLock::unlock)).await;
     }
 
     /// Lets other mounts have the lock of a handle. Fails with `ENOLCK` if they may have had it.

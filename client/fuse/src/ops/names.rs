@@ -64,6 +64,7 @@ impl FileSystem {
             near.or_else(|| names.place(inode)).cloned()
         };
         let source = source.ok_or(Errno::NOENT)?;
+        self.invalidate_name(&source); // from now on, the mount has to see its lookups
         let mut attributes = self.backend.add_name(source, inode, &target, None).await?;
         attributes.inode = inode;
         self.names.lock().looked_up(target, inode);

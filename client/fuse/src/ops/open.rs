@@ -19,6 +19,7 @@ use crate::errno::{Errno, FsResult};
 use crate::failed_reads::CachedReader;
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::{EmptyFile, Handle};
+use crate::process;
 use crate::publication::Access;
 use crate::shared_file::{FileOrigin, NewSharedFile, SharedFile};
 use crate::versions::NextVersion;
@@ -96,14 +97,18 @@ impl FileSystem {
             return self.join(who, &file, flags).await;
         }
         let what = intent(flags);
+        let is_superseded = self.names.lock().is_superseded(inode);
+        if what == Intent::Read && is_superseded {
+            return Err(Errno::STALE);
+        }
         if what == Intent::Read {
-            let opened = self.open_published(inode).await;
+            let opened = self.open_published(who, inode).await;
             return opened.map_err(|errno| self.stale_if_gone(inode, errno));
         }
         let found = self.backend.stat(inode).await;
         let found = match found.map_err(|errno| self.stale_if_gone(inode, errno)) {
             Err(Errno::STALE) => None, // the kernel comes back only once: prepare for that
-            found => Some(found?),
+            found => Some(found?).filter(|_| !is_superseded),
         };
         let has_name = self.names.lock().place(inode).is_some();
         if let Some(attributes) = found.filter(|found| found.size == 0 && has_name) {
@@ -154,6 +159,12 @@ impl FileSystem {
     ) -> FsResult<OpenedFile> {
         let access = access(flags);
         file.opened(who.pid, access);
+        if access == Access::Write && who.pid != 0 && file.original() != file.node {
+            let mut readers = self.handles.readers_of(file.original()).into_iter();
+            if readers.any(|reader| process::is_same(who.pid, reader)) {
+                file.show_new_number(who.pid);
+            }
+        }
         if flags & libc::O_ACCMODE == libc::O_RDWR {
             file.mapped(); // perhaps: the kernel does not tell before a process uses a page
         }
@@ -189,7 +200,7 @@ impl FileSystem {
         Ok(())
     }
 
-    async fn open_published(&self, inode: InodeId) -> FsResult<OpenedFile> {
+    async fn open_published(&self, who: Caller, inode: InodeId) -> FsResult<OpenedFile> {
         let reader = self.backend.open(inode).await?;
         if reader.size() == 0 {
             let empty = Handle::Empty(Arc::new(EmptyFile::new(inode)));
@@ -204,7 +215,7 @@ impl FileSystem {
             OpenedAs::Immutable
         };
         let reader = Arc::new(CachedReader::new(reader));
-        let handle = self.handles.add(Handle::Read(reader));
+        let handle = self.handles.add_reader(reader, who.pid);
         Ok(OpenedFile { handle, kind })
     }
 
@@ -218,7 +229,6 @@ impl FileSystem {
             attributes,
             opener: who.pid,
             xattrs: Xattrs::new(),
-            links: attributes.links,
         };
         let file = Arc::new(SharedFile::new(new, content));
         Ok(self.files.add(file).unwrap_or_else(|known| known))
@@ -292,7 +302,6 @@ impl FileSystem {
             attributes,
             opener: who.pid,
             xattrs,
-            links: old.links,
         };
         let file = Arc::new(SharedFile::new(new, content));
         if let Err(known) = self.add_version(old.inode, &file) {
@@ -396,7 +405,6 @@ impl FileSystem {
             attributes: fresh(inode, new),
             opener: who.pid,
             xattrs: Xattrs::new(),
-            links: 1,
         };
         self.inherit_locks(&place, inode);
         let file = Arc::new(SharedFile::new(created, content));
@@ -453,7 +461,7 @@ impl FileSystem {
             }
             made => made?,
         };
-        let opened = self.open_published(attributes.inode).await?;
+        let opened = self.open_published(who, attributes.inode).await?;
         Ok((attributes, opened))
     }
 
@@ -486,7 +494,7 @@ impl FileSystem {
         if old.inode.kind() != InodeKind::File {
             return Err(Errno::INVAL);
         }
-        if old.size == 0 {
+        if old.size == 0 && !self.names.lock().is_superseded(old.inode) {
             let file = self.fill(who, *old)?;
             return self.resize_and_publish(who, &file, size).await;
         }

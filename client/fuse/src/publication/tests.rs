@@ -297,3 +297,18 @@ fn a_killed_program_out_of_sight_leaves_its_standard_output_and_no_other_file() 
         assert_eq!(file.released(Access::Write), expected, "{events}");
     }
 }
+
+#[test]
+fn a_killed_idle_process_out_of_sight_takes_back_nothing_that_was_closed() {
+    // The kernel does not name the process behind `copy_file_range` and `ftruncate`.
+    for (killed, expected) in [
+        (idle as fn(_, _) -> _, OnRelease::Publish),
+        (by, OnRelease::Discard),
+    ] {
+        let mut file = open();
+        file.changed();
+        file.flushed(idle(SHELL, CloseFinding::Unknown));
+        file.flushed(killed(CHILD, CloseFinding::Killed));
+        assert_eq!(file.released(Access::Write), expected);
+    }
+}

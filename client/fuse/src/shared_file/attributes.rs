@@ -114,12 +114,10 @@ impl State {
         self.publication.published();
         self.known = self.attributes;
         self.target = PublishTarget::Version { of: inode };
-        self.overwrites = false;
+        self.overwrites =
+            std::mem::take(&mut self.truncated_again) && self.publication.has_several_writers();
         self.followed = 0;
         self.outdated_at = None;
-        if self.visible != Some(inode) {
-            self.opened_links = 1;
-        }
         Ok(self.visible.replace(inode))
     }
 }

@@ -11,7 +11,9 @@ use eggs_proto::shard::{DirectoryCursor, Replace};
 use eggs_proto::{InodeId, InodeKind, Name};
 
 use super::SharedFile;
-use crate::backend::{ListDetail, ListFrom, Listing, PublishError, PublishTarget, StorageBackend};
+use crate::backend::{
+    ListDetail, ListFrom, Listing, PublishError, PublishTarget, StorageBackend, VersionFate,
+};
 use crate::errno::{Errno, FsResult};
 
 /// Entries of a directory that are listed at once to find a renamed file.
@@ -92,16 +94,16 @@ impl SharedFile {
         error: PublishError,
     ) -> Result<Resolution, PublishError> {
         let place = self.place();
-        let lives = backend.may_have_name(&place, of).await;
-        let lives = lives.map_err(PublishError::Failed)?;
-        // If one hard link has a new version, the others keep the old one.
-        let is_separated = error == PublishError::Conflict && self.state.lock().opened_links > 1;
+        let fate = backend
+            .fate(&place, of)
+            .await
+            .map_err(PublishError::Failed)?;
         let followed = {
             let mut state = self.state.lock();
             state.followed += 1;
             state.followed
         };
-        if lives && !is_separated && followed <= FOLLOWED_MAX {
+        if fate == VersionFate::Moved && followed <= FOLLOWED_MAX {
             // As `logrotate` does.
             let renamed = other_name(backend, &place, of).await;
             if let Some(name) = renamed.map_err(PublishError::Failed)? {
@@ -113,7 +115,7 @@ impl SharedFile {
         if state.overwrites {
             state.target = PublishTarget::Name(Replace::Files);
             Ok(Resolution::Again)
-        } else if error == PublishError::Gone && !lives {
+        } else if error == PublishError::Gone && fate == VersionFate::Removed {
             state.publication.removed(); // what is written to a removed file has no name
             Ok(Resolution::Done)
         } else {

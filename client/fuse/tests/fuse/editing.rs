@@ -251,3 +251,21 @@ fn new_content_keeps_the_attributes_that_another_client_has_set() {
         );
     }
 }
+
+#[test]
+fn an_editor_keeps_the_inode_number_unless_it_also_reads_the_old_version() {
+    let m = mounted!(Options {
+        edit: true,
+        ..Options::default()
+    });
+    m.python(
+        "for name, reads in [('a', False), ('b', True)]:
+    open(name, 'w').write('old')
+    before = os.stat(name).st_ino
+    reader = reads and open(name)
+    fd = os.open(name, os.O_RDWR)
+    opened = os.fstat(fd).st_ino
+    os.write(fd, b'new')
+    assert os.stat(name).st_ino == opened and (opened != before) == reads, name",
+    );
+}

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::common::Fault;
+use crate::common::{Fault, Options};
 use crate::two_hosts::on_two_hosts;
 
 /// `child(work)` forks a process that does the work and waits to be killed.
@@ -156,4 +156,25 @@ os.close(os.open('a', O_CREAT | O_EXCL | O_WRONLY))
 os.close(fd)
 both('a', ''); both('b', None); both('c', 'moved')",
     );
+}
+
+#[test]
+fn a_file_that_was_synced_while_empty_is_never_seen_empty_again() {
+    for (cache, write_behind) in [(Duration::from_secs(60), false), (Duration::ZERO, true)] {
+        let m = mounted!(Options {
+            cache,
+            write_behind,
+            edit: true,
+            ..Options::default()
+        });
+        m.python(
+            "for name in map(str, range(20)):
+    fd = os.open(name, os.O_CREAT | os.O_WRONLY)
+    os.fsync(fd); os.write(fd, b'content')
+    if int(name) % 2: os.fsync(fd); os.listdir()
+    os.close(fd)
+    if int(name) % 4 > 1: os.truncate(name, 5)
+    assert open(name).read() == ('conte' if int(name) % 4 > 1 else 'content'), name",
+        );
+    }
 }

@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use eggs_fuse::Errno;
 
@@ -22,6 +22,13 @@ const WRITE_BEHIND: Options = Options {
 fn slow() -> Fault {
     Fault {
         link_delay: SLOW,
+        ..Fault::default()
+    }
+}
+
+fn paused() -> Fault {
+    Fault {
+        link_paused: true,
         ..Fault::default()
     }
 }
@@ -57,12 +64,11 @@ fn sync(m: &Mounted, name: &str) -> i32 {
 fn files_are_stored_side_by_side_and_a_sync_of_the_directory_waits_for_all() {
     let m = mounted!(WRITE_BEHIND);
     fs::create_dir(m.path("d")).unwrap();
-    m.fake.set_fault(slow());
-    let begin = Instant::now();
+    m.fake.set_fault(paused());
     for number in 0..50 {
         fs::write(m.path(&format!("d/{number}")), number.to_string()).unwrap();
     }
-    assert!(begin.elapsed() < SLOW * 10, "one after the other");
+    m.fake.set_fault(slow());
     assert_eq!(fs::read_dir(m.path("d")).unwrap().count(), 50);
     assert_eq!(fs::metadata(m.path("d/49")).unwrap().len(), 2);
     assert_eq!(fs::read_to_string(m.path("d/49")).unwrap(), "49");
@@ -156,8 +162,7 @@ fn a_reader_that_syncs_learns_that_the_file_is_lost() {
 fn attributes_that_are_set_after_close_come_along() {
     let m = mounted!(WRITE_BEHIND);
     let other = m.second();
-    m.fake.set_fault(slow());
-    let begin = Instant::now();
+    m.fake.set_fault(paused());
     m.python(
         "for name in 'abc':
     open(name, 'w').write('x')
@@ -165,8 +170,7 @@ fn attributes_that_are_set_after_close_come_along() {
     found = os.stat(name)
     assert (found.st_uid, found.st_gid, found.st_mode & 0o777, found.st_mtime) == (7, 8, 0o640, 2)",
     );
-    assert!(begin.elapsed() < SLOW * 3, "one after the other");
-    assert_eq!(m.fake.links(), 0, "too slow for this test");
+    m.fake.set_fault(slow());
     assert_eq!(sync(&m, ""), 0);
     for name in ["a", "b", "c"] {
         let seen = m.fake.attributes(name).unwrap();

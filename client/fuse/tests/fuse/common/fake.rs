@@ -11,7 +11,7 @@ use eggs_client::Sought;
 use eggs_fuse::attr::now;
 use eggs_fuse::backend::{
     ContentReader, ContentWriter, FreeSpace, ListFrom, Listing, NameHold, PublishError,
-    PublishRequest, PublishTarget, RenameRequest, StorageBackend,
+    PublishRequest, PublishTarget, RenameRequest, StorageBackend, VersionFate,
 };
 use eggs_fuse::{Errno, FsResult};
 use eggs_proto::cdc::EntryName;
@@ -31,6 +31,8 @@ pub struct Fault {
     pub write: Option<Errno>,
     /// Every read of a published file fails.
     pub read: Option<Errno>,
+    /// Every link waits while this is set.
+    pub link_paused: bool,
     /// Every link takes this long.
     pub link_delay: Duration,
     /// Every question for attributes takes this long.
@@ -568,8 +570,8 @@ impl StorageBackend for Fake {
         free
     }
 
-    async fn may_have_name(&self, _lost: &EntryName, inode: InodeId) -> FsResult<bool> {
-        Ok(self.lock().has_name(inode))
+    async fn fate(&self, _: &EntryName, inode: InodeId) -> FsResult<VersionFate> {
+        Ok([VersionFate::Removed, VersionFate::Moved][usize::from(self.lock().has_name(inode))])
     }
 
     async fn space(&self, _dir: InodeId) -> FsResult<FreeSpace> {
@@ -727,6 +729,9 @@ impl ContentWriter for FakeWriter {
 
     async fn publish(&mut self, publish: PublishRequest) -> Result<InodeId, PublishError> {
         assert!(!self.ended, "a file is published once");
+        while self.fake.lock().fault.link_paused {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
         let fault = self.fake.lock().fault;
         tokio::time::sleep(fault.link_delay).await;
         if let Some(errno) = fault.link {
