@@ -45,6 +45,15 @@ impl NameTable {
         self.assign(place, inode);
     }
 
+    /// The same for a new hard link. The source stays the latest name: the kernel may still use
+    /// that one without a lookup.
+    pub fn linked(&mut self, source: EntryName, target: EntryName, inode: InodeId) {
+        self.looked_up(target, inode);
+        if self.inode(&source) == Some(inode) {
+            self.assign(source, inode);
+        }
+    }
+
     /// The kernel was told of an inode without a name, and counts a reference.
     pub fn referenced(&mut self, inode: InodeId) {
         self.inodes.entry(inode).or_default().lookups += 1;

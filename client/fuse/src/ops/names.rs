@@ -65,9 +65,12 @@ impl FileSystem {
         };
         let source = source.ok_or(Errno::NOENT)?;
         self.invalidate_name(&source); // from now on, the mount has to see its lookups
-        let mut attributes = self.backend.add_name(source, inode, &target, None).await?;
+        let mut attributes = self
+            .backend
+            .add_name(source.clone(), inode, &target, None)
+            .await?;
         attributes.inode = inode;
-        self.names.lock().looked_up(target, inode);
+        self.names.lock().linked(source, target, inode);
         Ok(attributes)
     }
 

@@ -178,3 +178,17 @@ fn a_file_that_was_synced_while_empty_is_never_seen_empty_again() {
         );
     }
 }
+
+#[test]
+fn truncating_a_cached_name_leaves_its_new_hard_link_alone() {
+    let m = mounted!(Options {
+        cache: Duration::from_secs(60),
+        ..Options::default()
+    });
+    m.python(
+        "for name in map(str, range(20)):
+    open(name, 'w').write('old'); time.sleep(0.01); os.stat(name)
+    os.link(name, name + '.link'); os.truncate(name, 0)
+    assert (open(name).read(), open(name + '.link').read()) == ('', 'old')",
+    );
+}
