@@ -3,7 +3,8 @@
 //!
 //! There is one pool per shard. One request fills an empty pool, with one inode at first. The
 //! number doubles each time the pool is empty again soon. A program that fills one directory after
-//! the other gets as many inodes as it needed in the last one.
+//! the other gets as many inodes as it needed in the last one. A busy pool is filled ahead: the
+//! kernel locks a directory while it creates a file, so all processes would wait for the request.
 //!
 //! **Invariant:** a reserved inode is used once, and only in the first half of its lifetime.
 
@@ -24,9 +25,11 @@ use crate::raw::shard::unexpected;
 const GOOD_FOR: Duration = Duration::from_millis(TRANSIENT_MS / 2);
 /// A pool that lasts longer starts again with one inode.
 const SOON: Duration = Duration::from_secs(10);
-/// Maximum number of inodes per pool.
+/// Maximum number of inodes of a request that a caller waits for.
 const FILES_MAX: u8 = 32;
 const _: () = assert!(FILES_MAX <= RESERVE_FILES_MAX);
+/// A pool is busy if it has got this many inodes without a pause of [`SOON`].
+const BUSY_FILES: u32 = 256;
 
 /// The pools of all shards.
 #[derive(Default)]
@@ -57,10 +60,15 @@ impl CreationRuns {
 
 #[derive(Default)]
 struct InodePool {
-    files: VecDeque<(InodeId, Cookie)>,
+    /// With the time when they were requested.
+    files: VecDeque<(InodeId, Cookie, Instant)>,
     filled: Option<Instant>,
     /// Number of inodes of the last request.
     count: u8,
+    /// Number of inodes since the last pause.
+    total: u32,
+    /// Whether a request is under way that no caller waits for.
+    is_filling: bool,
 }
 
 impl InodePools {
@@ -72,24 +80,38 @@ impl InodePools {
 
 impl InodePool {
     fn take(&mut self, now: Instant) -> Option<(InodeId, Cookie)> {
-        let filled = self.filled?;
-        if now.duration_since(filled) >= GOOD_FOR {
-            self.files.clear(); // the shard collects them after their deadline
-        }
-        self.files.pop_front()
+        // The shard collects old ones after their deadline.
+        let mut files = std::iter::from_fn(|| self.files.pop_front());
+        let (file, cookie, _) = files.find(|(.., asked)| now.duration_since(*asked) < GOOD_FOR)?;
+        Some((file, cookie))
+    }
+
+    fn is_in_use(&self, now: Instant) -> bool {
+        self.filled
+            .is_some_and(|filled| now.duration_since(filled) < SOON)
+    }
+
+    /// Returns true if the caller has to fill the pool ahead.
+    fn begins_filling(&mut self, now: Instant) -> bool {
+        let is_busy = self.total >= BUSY_FILES && self.is_in_use(now);
+        let is_low = self.files.len() < usize::from(RESERVE_FILES_MAX);
+        is_busy && is_low && !std::mem::replace(&mut self.is_filling, true)
     }
 
     fn next_count(&self, now: Instant) -> u8 {
-        match self.filled {
-            Some(filled) if now.duration_since(filled) < SOON => {
-                self.count.saturating_mul(2).clamp(1, FILES_MAX)
-            }
-            Some(_) | None => 1,
+        if self.is_in_use(now) {
+            self.count.saturating_mul(2).clamp(1, FILES_MAX)
+        } else {
+            1
         }
     }
 
     fn fill(&mut self, files: Vec<(InodeId, Cookie)>, count: u8, now: Instant) {
-        self.files = files.into();
+        let before = if self.is_in_use(now) { self.total } else { 0 };
+        self.total = before.saturating_add(count.into());
+        let files = files.into_iter();
+        self.files
+            .extend(files.map(|(file, cookie)| (file, cookie, now)));
         self.filled = Some(now);
         self.count = count;
     }
@@ -102,12 +124,16 @@ impl Client {
         dir: InodeId,
     ) -> Result<(InodeId, Cookie), ClientError> {
         let shard = dir.shard();
-        let pool = self.inner.inode_pools.pool(shard);
+        let shared = self.inner.inode_pools.pool(shard);
         let expected = self.inner.inode_pools.runs.lock().count(shard);
         // Held during the request, so that concurrent callers share its answer.
-        let mut pool = pool.lock().await;
+        let mut pool = shared.lock().await;
         let now = Instant::now();
         if let Some(file) = pool.take(now) {
+            if pool.begins_filling(now) {
+                let filling = self.clone().fill_ahead(dir, shared.clone());
+                self.inner.runtime.spawn(filling);
+            }
             return Ok(file);
         }
         let count = pool.next_count(now).max(expected);
@@ -116,6 +142,18 @@ impl Client {
             .await?;
         pool.fill(files, count, now);
         pool.take(now).ok_or_else(|| unexpected(shard))
+    }
+
+    async fn fill_ahead(self, dir: InodeId, pool: Arc<tokio::sync::Mutex<InodePool>>) {
+        let (count, asked) = (RESERVE_FILES_MAX, Instant::now());
+        let request = ReserveFiles { dir, count };
+        let reserved = self.shard_change(dir.shard(), request).await;
+        let mut pool = pool.lock().await;
+        pool.is_filling = false;
+        match reserved {
+            Ok(files) => pool.fill(files, count, asked),
+            Err(_) => pool.total = 0, // the caller that finds the pool empty gets the error
+        }
     }
 }
 
@@ -145,6 +183,23 @@ mod tests {
         }
         assert_eq!(counts, [1, 2, 4, 8, 16, 32, 32]);
         assert_eq!(pool.next_count(now + SOON), 1);
+    }
+
+    #[test]
+    fn only_a_busy_pool_is_filled_ahead_and_by_one_request_at_a_time() {
+        let mut pool = InodePool::default();
+        let now = Instant::now();
+        for _ in 0..BUSY_FILES / u32::from(FILES_MAX) {
+            assert!(!pool.begins_filling(now));
+            pool.fill(files(FILES_MAX), FILES_MAX, now);
+            while pool.take(now).is_some() {}
+        }
+        assert!(!pool.begins_filling(now + SOON), "after a pause");
+        assert!(pool.begins_filling(now));
+        assert!(!pool.begins_filling(now));
+        pool.is_filling = false;
+        pool.fill(files(RESERVE_FILES_MAX), RESERVE_FILES_MAX, now);
+        assert!(!pool.begins_filling(now), "full");
     }
 
     #[test]
