@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use eggs_client::Sought;
@@ -22,12 +22,11 @@ use tokio_util::task::TaskTracker;
 
 use crate::acl;
 use crate::answers::{
-    GENERATION, STATFS_BYTES, answer_empty, answer_made, answer_xattr, entry_name, listed, mode_of,
-    named, nothing_known, open_flags, shown_attr, shown_number, taken, ttl,
+    GENERATION, STATFS_BYTES, answer_created, answer_empty, answer_made, answer_xattr, entry_name,
+    open_flags, shown_attr, ttl,
 };
-use crate::attr::{file_attr, file_type, inode, new_time, node};
-use crate::backend::{ListDetail, RenameRequest};
-use crate::directory::DirectoryItem;
+use crate::attr::{file_attr, inode, new_time};
+use crate::backend::RenameRequest;
 use crate::errno::Errno;
 use crate::file_locks::lock_kind;
 use crate::file_system::{Caller, FileSystem};
@@ -36,9 +35,9 @@ use crate::mount_request::{MountOperation, MountRequest};
 use crate::ops::{CopyRequest, IoOrigin, SetattrRequest, WriteRequest};
 use crate::publication::TableOwner;
 use crate::xattrs::{self, XattrNamespace};
-use eggs_proto::cdc::EntryName;
 
 mod kernel_options;
+mod listing;
 mod tasks;
 
 /// Writes up to this size go into memory in the thread that reads requests, in bytes.
@@ -353,16 +352,26 @@ impl Filesystem for FuseAdapter {
         let place = take!(entry_name(parent, name), reply);
         let caller = self.caller(req);
         self.at_once(request, &[place.dir], |fs| async move {
-            match fs.create(caller, place, mode, flags).await {
-                Ok((attributes, opened)) => reply.created(
-                    &Duration::ZERO,
-                    &file_attr(&attributes),
-                    GENERATION,
-                    FileHandle(opened.handle),
-                    open_flags(opened.kind),
-                ),
-                Err(errno) => reply.error(errno.into()),
-            }
+            answer_created(reply, fs.create(caller, place, mode, flags).await);
+        });
+    }
+
+    fn tmpfile(
+        &self,
+        req: &Request,
+        parent: INodeNo,
+        mode: u32,
+        _umask: u32,
+        flags: i32,
+        _kill_suid_gid: bool,
+        _owner: Owner,
+        reply: ReplyCreate,
+    ) {
+        let request = MountRequest::new(MountOperation::Create, req);
+        let dir = take!(inode(parent), reply);
+        let caller = self.caller(req);
+        self.at_once(request, &[], |fs| async move {
+            answer_created(reply, fs.create_unnamed(caller, dir, mode, flags).await);
         });
     }
 
@@ -517,25 +526,13 @@ impl Filesystem for FuseAdapter {
         ino: INodeNo,
         fh: FileHandle,
         offset: u64,
-        mut reply: ReplyDirectory,
+        reply: ReplyDirectory,
     ) {
         let request = MountRequest::new(MountOperation::Readdir, req);
         let inode = take!(inode(ino), reply);
         let directory = take!(self.fs.directory(fh.0), reply);
         self.query((request, req), &[inode], |fs| async move {
-            let take = |next, item: DirectoryItem<'_>| {
-                let (inode, name) = named(&item);
-                let kind = file_type(inode.kind(), mode_of(&item));
-                taken(reply.add(shown_number(&fs, inode), next, kind, name))
-            };
-            let sources = (fs.backend.as_ref(), &fs.files);
-            match directory
-                .read(sources, ListDetail::Names, offset, take)
-                .await
-            {
-                Ok(()) => reply.ok(),
-                Err(errno) => reply.error(errno.into()),
-            }
+            listing::names(&fs, &directory, offset, reply).await;
         });
     }
 
@@ -545,48 +542,13 @@ impl Filesystem for FuseAdapter {
         ino: INodeNo,
         fh: FileHandle,
         offset: u64,
-        mut reply: ReplyDirectoryPlus,
+        reply: ReplyDirectoryPlus,
     ) {
         let request = MountRequest::new(MountOperation::Readdirplus, req);
         let inode = take!(inode(ino), reply);
         let directory = take!(self.fs.directory(fh.0), reply);
         self.query((request, req), &[inode], |fs| async move {
-            // The kernel counts references when it gets the answer. A killed process gets none.
-            let mut told = Vec::new();
-            let take = |next, item: DirectoryItem<'_>| {
-                let (inode, name) = named(&item);
-                let (attr, ttl) = match &item {
-                    DirectoryItem::Entry(entry) => match &entry.dentry.attributes {
-                        Some(known) => listed(&fs, *known),
-                        None => (nothing_known(inode), Duration::ZERO),
-                    },
-                    DirectoryItem::Dot(_) | DirectoryItem::Dots(_) => {
-                        (nothing_known(inode), Duration::ZERO)
-                    }
-                };
-                let full = reply.add(node(inode), next, name, &ttl, &attr, GENERATION);
-                if !full && let DirectoryItem::Entry(entry) = &item {
-                    let place = EntryName {
-                        dir: directory.dir,
-                        name: entry.name.clone(),
-                    };
-                    told.push((place, inode));
-                }
-                taken(full)
-            };
-            let sources = (fs.backend.as_ref(), &fs.files);
-            let detail = ListDetail::Attributes;
-            match directory.read(sources, detail, offset, take).await {
-                Ok(()) => {
-                    let mut names = fs.names.lock();
-                    for (place, inode) in told {
-                        names.looked_up(place, inode);
-                    }
-                    drop(names);
-                    reply.ok();
-                }
-                Err(errno) => reply.error(errno.into()),
-            }
+            listing::entries(&fs, &directory, offset, reply).await;
         });
     }
 

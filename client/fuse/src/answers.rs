@@ -6,14 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use eggs_proto::{Attributes, InodeId, InodeKind, Name};
 use fuser::{
-    FileAttr, FopenFlags, Generation, INodeNo, ReplyEmpty, ReplyEntry, ReplyXattr, Request,
+    FileAttr, FileHandle, FopenFlags, Generation, INodeNo, ReplyCreate, ReplyEmpty, ReplyEntry,
+    ReplyXattr, Request,
 };
 
 use crate::attr::{file_attr, file_type, inode, node, short_number};
 use crate::directory::{DirectoryItem, ItemTaken};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::ops::{OpenedAs, SeenAttributes};
+use crate::ops::{OpenedAs, OpenedFile, SeenAttributes};
 use eggs_proto::cdc::EntryName;
 
 /// Block size of `statfs`, in bytes.
@@ -109,6 +110,20 @@ pub(crate) fn answer_xattr(reply: ReplyXattr, size: u32, outcome: FsResult<Vec<u
 pub(crate) fn answer_made(reply: ReplyEntry, outcome: FsResult<Attributes>) {
     match outcome {
         Ok(made) => reply.entry(&Duration::ZERO, &file_attr(&made), GENERATION),
+        Err(errno) => reply.error(errno.into()),
+    }
+}
+
+/// Answers with a file that was made and opened.
+pub(crate) fn answer_created(reply: ReplyCreate, outcome: FsResult<(Attributes, OpenedFile)>) {
+    match outcome {
+        Ok((made, opened)) => reply.created(
+            &Duration::ZERO,
+            &file_attr(&made),
+            GENERATION,
+            FileHandle(opened.handle),
+            open_flags(opened.kind),
+        ),
         Err(errno) => reply.error(errno.into()),
     }
 }

@@ -121,6 +121,16 @@ impl PublishBacklog {
         self.changes.lock().shown(attributes)
     }
 
+    /// Asks the cluster for attributes, and adds all changes of directories. The answer may be
+    /// older than a change that is sent while it is on its way.
+    pub async fn ask(
+        &self,
+        request: impl Future<Output = FsResult<Attributes>>,
+    ) -> FsResult<Attributes> {
+        let before = self.changes.lock().clone();
+        Ok(self.shown(before.shown(request.await?)))
+    }
+
     /// A file of a directory is lost, and no process was told.
     pub fn lost(&self, dir: InodeId, errno: Errno) {
         self.errors.lock().add(dir, errno);

@@ -370,15 +370,15 @@ impl FileContent {
             self.claimed = true;
             return Ok(());
         }
-        self.claimed = true;
-        self.note = place.name.clone();
         match (&mut self.body, &mut self.reserved) {
-            (Body::Stream(writer), _) | (_, Some(writer)) => writer.claim(&place.name).await,
+            (Body::Stream(writer), _) | (_, Some(writer)) => writer.claim(&place.name).await?,
             (_, reserved) => {
-                *reserved = Some(self.backend.create_exclusive(place, self.new).await?);
-                Ok(())
+                *reserved = Some(self.backend.create_exclusive(place, self.new).await?)
             }
         }
+        self.claimed = true;
+        self.note = place.name.clone();
+        Ok(())
     }
 
     /// Drops everything that is not published.

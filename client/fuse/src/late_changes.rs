@@ -8,14 +8,15 @@
 //! **Invariant:** programs of this mount see each change from its answer on.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 
 use eggs_proto::{AttributeChange, Attributes, InodeId};
 
 use crate::attr::{changed, merged};
 
-/// The changes by directory.
-#[derive(Debug, Default)]
-pub struct LateChanges(HashMap<InodeId, LateChange>);
+/// The changes by directory. A clone is cheap.
+#[derive(Clone, Debug, Default)]
+pub struct LateChanges(Arc<HashMap<InodeId, LateChange>>);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct LateChange {
@@ -42,7 +43,7 @@ impl LateChanges {
         } else {
             LateSender::Missing
         };
-        let late = self.0.entry(dir).or_default();
+        let late = Arc::make_mut(&mut self.0).entry(dir).or_default();
         late.all = merged(late.all, change);
         late.unsent = merged(late.unsent, change);
         sender
@@ -50,10 +51,11 @@ impl LateChanges {
 
     /// Returns what to send next. `None` ends the task that sends.
     pub fn next(&mut self, dir: InodeId) -> Option<AttributeChange> {
-        let late = self.0.get_mut(&dir)?;
+        let changes = Arc::make_mut(&mut self.0);
+        let late = changes.get_mut(&dir)?;
         let unsent = std::mem::take(&mut late.unsent);
         if unsent == AttributeChange::default() {
-            self.0.remove(&dir);
+            changes.remove(&dir);
             return None;
         }
         Some(unsent)

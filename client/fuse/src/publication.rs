@@ -8,7 +8,7 @@
 //!
 //! **Invariant:** content is dropped only if the last process that used the file was killed, no
 //! other process wrote and closed it in peace, no open of it was closed in peace after the last
-//! write, and the file is not the standard output of a program.
+//! write, and the file is no log: not the standard output of a program, and not appended to.
 //!
 //! **Invariant:** once the last writer is gone, all content is published, reported as an error, or
 //! dropped.
@@ -108,10 +108,18 @@ pub struct PublicationState {
     killed: bool,
     /// Whether a process was killed that had written since the file was last published.
     writer_killed: bool,
-    /// Whether it is the standard output or error of a program.
-    redirected: bool,
-    /// Whether its name is gone: later content stays invisible.
-    removed: bool,
+    /// Whether it is wanted also after a crash of its writer.
+    is_log: bool,
+    naming: Naming,
+}
+
+/// Content of a file without a name stays invisible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Naming {
+    /// It was opened with `O_TMPFILE`, and may get a name.
+    Unnamed,
+    Named,
+    Removed,
 }
 
 /// What a process out of sight has closed in peace.
@@ -150,6 +158,14 @@ impl PublicationState {
         Self::at(PublicationStage::Pending)
     }
 
+    /// A file that other clients see only if it gets a name.
+    pub fn unnamed() -> Self {
+        Self {
+            naming: Naming::Unnamed,
+            ..Self::pending()
+        }
+    }
+
     /// A file that exists and is unchanged.
     pub const fn published_before() -> Self {
         Self::at(PublicationStage::Published)
@@ -168,8 +184,8 @@ impl PublicationState {
             written: false,
             killed: false,
             writer_killed: false,
-            redirected: false,
-            removed: false,
+            is_log: false,
+            naming: Naming::Named,
         }
     }
 
@@ -195,14 +211,14 @@ impl PublicationState {
         }
     }
 
-    /// The file is the standard output or error of a program.
-    pub fn redirected(&mut self) {
-        self.redirected = true;
+    /// The file is the standard output or error of a program, or a process appends to it.
+    pub fn mark_as_log(&mut self) {
+        self.is_log = true;
     }
 
     /// Returns true if other clients do not see all of the file, and will.
     pub fn is_pending(&self) -> bool {
-        self.stage == PublicationStage::Pending && !self.removed
+        self.stage == PublicationStage::Pending && !self.is_removed()
     }
 
     /// Returns true if no process changed the file since it was published or opened.
@@ -210,9 +226,14 @@ impl PublicationState {
         self.stage == PublicationStage::Published
     }
 
-    /// Returns true if the name is gone.
+    /// Returns true if it has no name.
     pub fn is_removed(&self) -> bool {
-        self.removed
+        self.naming != Naming::Named
+    }
+
+    /// Returns true if it has never had a name.
+    pub fn is_unnamed(&self) -> bool {
+        self.naming == Naming::Unnamed
     }
 
     /// Why it could not be made visible.
@@ -274,7 +295,7 @@ impl PublicationState {
                 self.writer_killed |= acknowledges;
                 self.closed.remove(&closing.handle);
                 let earlier = self.unseen.remove(&key);
-                self.redirected |= earlier.is_some_and(|close| close.looks_redirected(self.writes));
+                self.is_log |= earlier.is_some_and(|close| close.looks_redirected(self.writes));
             }
             CloseFinding::DuplicateLeft => {
                 if acknowledges && self.closed.len() < CLOSERS_MAX {
@@ -311,10 +332,10 @@ impl PublicationState {
             || self.closed_by_users
             || !self.closed.is_empty()
             || self.unseen.values().any(keeps);
-        let wanted = !self.killed || is_acknowledged || self.redirected;
+        let wanted = !self.killed || is_acknowledged || self.is_log;
         match self.stage {
             PublicationStage::Published => OnRelease::Nothing,
-            PublicationStage::Pending if wanted && !self.removed => OnRelease::Publish,
+            PublicationStage::Pending if wanted && !self.is_removed() => OnRelease::Publish,
             PublicationStage::Pending | PublicationStage::Failed(_) => OnRelease::Discard,
         }
     }
@@ -340,7 +361,12 @@ impl PublicationState {
 
     /// Its name was removed or given to another file.
     pub fn removed(&mut self) {
-        self.removed = true;
+        self.naming = Naming::Removed;
+    }
+
+    /// It has got its first name.
+    pub fn named(&mut self) {
+        self.naming = Naming::Named;
     }
 }
 

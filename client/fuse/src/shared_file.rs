@@ -73,7 +73,8 @@ struct State {
     overwrites: bool,
     /// Whether a second process has truncated it since then. Its writes may follow the publication.
     truncated_again: bool,
-    /// Whether another client may create the same name meanwhile.
+    /// Whether another client may create the same name meanwhile. A reservation does not prevent
+    /// that: it keeps out only those that need a free name.
     shares_name: bool,
     /// See [`SharedFile::set_covers`].
     covers: Option<InodeId>,
@@ -127,8 +128,8 @@ struct WritingThread {
 pub enum FileOrigin {
     /// A name that did not exist, and that other clients may create meanwhile.
     Create,
-    /// A name that did not exist, and that the cluster has reserved.
-    CreateReserved,
+    /// No name: `O_TMPFILE`.
+    Unnamed,
     /// A name that did not exist, and that the leader of the shard holds.
     CreateHeld,
     /// An existing file, to truncate it. Until then it has its old content, because the open may
@@ -172,8 +173,7 @@ impl SharedFile {
     /// A file that no process has opened yet.
     pub fn new(from: NewSharedFile, content: FileContent) -> Self {
         let (target, visible) = match from.beginning {
-            FileOrigin::CreateReserved => (PublishTarget::Name(Replace::Files), None),
-            FileOrigin::Create | FileOrigin::CreateHeld => {
+            FileOrigin::Create | FileOrigin::CreateHeld | FileOrigin::Unnamed => {
                 (PublishTarget::Name(Replace::Never), None)
             }
             FileOrigin::Replace(of) | FileOrigin::Edit(of) | FileOrigin::Overwrite(of) => {
@@ -181,9 +181,10 @@ impl SharedFile {
             }
             FileOrigin::Fill(of) => (PublishTarget::Content { of }, Some(of)),
         };
-        let publication = match visible {
-            None => PublicationState::pending(),
-            Some(_) => PublicationState::published_before(),
+        let publication = match (visible, from.beginning) {
+            (None, FileOrigin::Unnamed) => PublicationState::unnamed(),
+            (None, _) => PublicationState::pending(),
+            (Some(_), _) => PublicationState::published_before(),
         };
         Self {
             node: from.attributes.inode,
@@ -213,7 +214,7 @@ impl SharedFile {
                 original: match from.beginning {
                     FileOrigin::Edit(of) | FileOrigin::Overwrite(of) => of,
                     FileOrigin::Create
-                    | FileOrigin::CreateReserved
+                    | FileOrigin::Unnamed
                     | FileOrigin::CreateHeld
                     | FileOrigin::Replace(_)
                     | FileOrigin::Fill(_) => from.attributes.inode,
@@ -476,6 +477,12 @@ impl SharedFile {
         self.state.lock().synced = true;
     }
 
+    /// Returns true if a program has asked for durability of all that is not published.
+    pub fn is_synced(&self) -> bool {
+        let state = self.state.lock();
+        state.synced && state.publication.is_pending()
+    }
+
     /// Extended attributes that are not visible yet; else the inode that has them.
     pub fn xattrs(&self) -> Result<InodeId, Xattrs> {
         let state = self.state.lock();
@@ -529,9 +536,9 @@ impl SharedFile {
         }
     }
 
-    /// The file is the standard output or error of a program.
-    pub fn redirected(&self) {
-        self.state.lock().publication.redirected();
+    /// The file is the standard output or error of a program, or a process appends to it.
+    pub fn mark_as_log(&self) {
+        self.state.lock().publication.mark_as_log();
     }
 
     /// FLUSH: tells what to do.

@@ -21,6 +21,7 @@ mod layout;
 mod leases;
 mod leaves_nothing;
 mod monitoring;
+mod mount_model;
 mod posix_suite;
 mod quotas;
 mod rebuilds_itself;

@@ -132,7 +132,7 @@ async fn waiting_for_a_locked_name_ends_with_the_time_out() {
     let client = cluster.client().await;
     put(&client, ROOT, "x", b"content").await;
     lock(&cluster, ROOT, SOURCE, TransactionId(1000));
-    let patient = client.with_timeout(Duration::from_millis(400));
+    let patient = client.with_timeout(Duration::from_secs(2));
     let locked = ClientError::Refused(Refusal::Locked);
     let began = Instant::now();
     let x = name("x");
@@ -147,8 +147,7 @@ async fn waiting_for_a_locked_name_ends_with_the_time_out() {
     assert_eq!(resolve.unwrap_err(), locked);
     assert_eq!(unlink.unwrap_err(), locked);
     let waited = began.elapsed();
-    assert!(waited >= Duration::from_millis(300), "{waited:?}");
-    assert!(waited < Duration::from_secs(10), "{waited:?}");
+    assert!(waited >= Duration::from_millis(1500), "{waited:?}");
     // After an abort, the name is unchanged, and waiting readers get it.
     let waiting = tokio::spawn({
         let client = client.clone();

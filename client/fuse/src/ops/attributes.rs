@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use eggs_proto::{AttributeChange, Attributes, InodeId};
+use eggs_proto::{AttributeChange, Attributes, InodeId, NewTime};
 
 use super::lookup::SeenAttributes;
 use crate::backend::FreeSpace;
-use crate::errno::FsResult;
+use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::Handle;
+use crate::shared_file::SharedFile;
 
 /// What is to be changed.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,7 +28,7 @@ impl FileSystem {
         self: &Arc<Self>,
         who: Caller,
         inode: InodeId,
-        change: SetattrRequest,
+        mut change: SetattrRequest,
     ) -> FsResult<SeenAttributes> {
         if self.settings.write_behind && inode.is_directory() {
             let attributes = self.change_directory(inode, change.attributes).await?;
@@ -43,28 +44,55 @@ impl FileSystem {
         };
         if let Some(file) = open.or_else(|| self.files.get(inode)) {
             match change.size {
-                Some(size) if file.has_writers() => file.truncate(who, size).await?,
+                Some(size) if file.has_writers() => self.truncate_open(who, &file, size).await?,
                 Some(size) => self.resize_and_publish(who, &file, size).await?, // no close follows
                 None => {}
             }
-            if change.attributes != AttributeChange::default()
-                && let Some(visible) = file.change(change.attributes)
-            {
-                self.backend
-                    .set_attributes(visible, change.attributes)
-                    .await?;
-            }
+            self.change_open(&file, change.attributes).await?;
             return self.getattr(who, inode).await;
         }
         if let Some(size) = change.size {
             let current = self.backend.stat(inode).await?;
             if size != current.size || self.names.lock().is_superseded(inode) {
                 self.resize(who, &current, size).await?;
+            } else {
+                change.attributes.mtime.get_or_insert(NewTime::Now);
             }
         }
         let attributes = self.set(inode, change.attributes).await?;
         self.groups.note(&attributes);
         Ok(SeenAttributes::published(attributes))
+    }
+
+    /// Cuts or extends an open file. Its time changes also if its size does not: `> stamp`.
+    pub(super) async fn truncate_open(
+        &self,
+        who: Caller,
+        file: &SharedFile,
+        size: u64,
+    ) -> FsResult<()> {
+        let keeps_size = file.attributes().size == size;
+        file.truncate(who, size).await?;
+        if !keeps_size {
+            return Ok(());
+        }
+        let touch = AttributeChange {
+            mtime: Some(NewTime::Now),
+            ..AttributeChange::default()
+        };
+        match self.change_open(file, touch).await {
+            Err(Errno::NOENT) => Ok(()), // another client has removed it
+            changed => changed,
+        }
+    }
+
+    async fn change_open(&self, file: &SharedFile, change: AttributeChange) -> FsResult<()> {
+        if change != AttributeChange::default()
+            && let Some(visible) = file.change(change)
+        {
+            self.backend.set_attributes(visible, change).await?;
+        }
+        Ok(())
     }
 
     async fn set(&self, inode: InodeId, change: AttributeChange) -> FsResult<Attributes> {

@@ -95,9 +95,6 @@ impl FileSystem {
 
     /// Waits until an open file is stored if its writers have closed it, and reports if it is lost.
     pub(super) async fn sync_closed(&self, file: &SharedFile) -> FsResult<()> {
-        if !self.settings.write_behind {
-            return Ok(());
-        }
         self.stored(file.node).await;
         file.failure().map_or(Ok(()), Err::<(), Errno>)
     }

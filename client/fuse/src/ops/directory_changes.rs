@@ -15,7 +15,7 @@ impl FileSystem {
         dir: InodeId,
         change: AttributeChange,
     ) -> FsResult<Attributes> {
-        let known = self.backend.stat(dir).await?;
+        let known = self.backlog.ask(self.backend.stat(dir)).await?;
         if change != AttributeChange::default()
             && self.backlog.add_change(dir, change) == LateSender::Missing
         {

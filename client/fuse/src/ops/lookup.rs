@@ -70,11 +70,13 @@ impl FileSystem {
     async fn lookup_in_cluster(&self, place: &EntryName) -> FsResult<SeenAttributes> {
         let idle = self.files.at(place);
         let version = idle.as_ref().and_then(|file| file.unchanged_version());
-        let found = self.backend.lookup(place).await;
-        let current = match found {
+        let found = self.backlog.ask(self.backend.lookup(place)).await;
+        let is_filled = |found| idle.as_ref().is_some_and(|file| file.is_filled(found));
+        let current = match &found {
+            Ok(attributes) if is_filled(attributes) => None,
             Ok(attributes) => Some(attributes.inode),
             Err(Errno::NOENT) => None,
-            Err(errno) => return Err(errno),
+            Err(errno) => return Err(*errno),
         };
         if let (Some(file), Some(version)) = (&idle, version)
             && current != Some(version)
@@ -83,7 +85,7 @@ impl FileSystem {
             self.files.update_names(file);
         }
         let attributes = found?;
-        let idle = idle.filter(|file| file.is_next_of(attributes.inode));
+        let idle = idle.filter(|file| current.is_some_and(|inode| file.is_next_of(inode)));
         let same = self.files.get(attributes.inode);
         // A hard link of a file that has lost its name here.
         if let Some(file) = &same
@@ -99,7 +101,7 @@ impl FileSystem {
                 inode: file.node,
                 ..attributes
             }),
-            None => SeenAttributes::published(self.backlog.shown(attributes)),
+            None => SeenAttributes::published(attributes),
         })
     }
 
@@ -128,14 +130,14 @@ impl FileSystem {
     /// Attributes of an inode.
     pub async fn getattr(&self, caller: Caller, inode: InodeId) -> FsResult<SeenAttributes> {
         let Some(file) = self.files.get(inode) else {
-            let found = self.backend.stat(inode).await;
+            let found = self.backlog.ask(self.backend.stat(inode)).await;
             let mut attributes = found.map_err(|errno| self.stale_if_gone(inode, errno))?;
             self.groups.note(&attributes);
             // For the cluster a snapshot still has the file.
             if attributes.links == 1 && self.names.lock().is_removed(inode) {
                 attributes.links = 0;
             }
-            return Ok(SeenAttributes::published(self.backlog.shown(attributes)));
+            return Ok(SeenAttributes::published(attributes));
         };
         let attributes = match file.visible() {
             None => file.attributes(),

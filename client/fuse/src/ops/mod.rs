@@ -11,6 +11,7 @@ mod lookup;
 mod names;
 mod open;
 mod release;
+mod unnamed;
 mod write;
 mod xattrs;
 

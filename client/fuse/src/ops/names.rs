@@ -53,6 +53,12 @@ impl FileSystem {
         self.changes_sent(target.dir).await;
         self.stored(inode).await;
         if let Some(file) = self.files.get(inode) {
+            if file.is_unnamed() {
+                return self.link_unnamed(&file, target).await;
+            }
+            if file.is_synced() {
+                self.publish(&file).await?; // as for a rename
+            }
             let attributes = file.link(&self.backend, &target).await?;
             self.files.update_names(&file);
             self.names.lock().looked_up(target, inode);
@@ -114,6 +120,14 @@ impl FileSystem {
         {
             return Ok(()); // two names of one file
         }
+        // Write, fsync, rename: programs replace a file like this, and take that for durable.
+        let synced = moved.clone().filter(|file| file.is_synced());
+        if let Some(file) = synced.as_ref().filter(|file| !file.is_unknown()) {
+            self.publish(file).await?; // else the target would get the version before
+        }
+        if source.dir != target.dir && moved.as_ref().is_some_and(|file| file.binds_names()) {
+            return Err(Errno::XDEV);
+        }
         let here_only = match &moved {
             Some(file) if file.is_unknown() => {
                 let covers = match replace {
@@ -140,21 +154,47 @@ impl FileSystem {
             self.files.left(&file, target);
         }
         if let Some(file) = moved {
-            if !here_only {
-                file.renamed(source, target).await?;
+            if here_only {
+                self.files.left(&file, source);
+            } else {
+                self.follow_rename(&file, source, target).await?;
             }
-            self.files.left(&file, source);
         }
         self.names.lock().renamed(source, target.clone());
-        Ok(())
+        match synced {
+            Some(file) if here_only => self.publish(&file).await,
+            Some(_) | None => Ok(()),
+        }
     }
 
     async fn exchange(&self, rename: RenameRequest) -> FsResult<()> {
-        if self.files.at(&rename.source).is_some() || self.files.at(&rename.target).is_some() {
+        let RenameRequest { source, target, .. } = &rename;
+        let files = [source, target].map(|place| self.written_at(place));
+        if (files.iter().flatten()).any(|file| file.is_hidden() || file.places().len() > 1) {
             return Err(Errno::BUSY);
         }
         self.backend.rename(&rename).await?;
-        self.names.lock().exchanged(&rename.source, &rename.target);
+        self.names.lock().exchanged(source, target);
+        for (file, (from, to)) in files.iter().zip([(source, target), (target, source)]) {
+            if let Some(file) = file {
+                self.follow_rename(file, from, to).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The cluster has renamed a file that is open for writing.
+    async fn follow_rename(
+        &self,
+        file: &Arc<SharedFile>,
+        source: &EntryName,
+        target: &EntryName,
+    ) -> FsResult<()> {
+        let before = file.places();
+        file.renamed(source, target).await?;
+        for place in before.iter().filter(|place| !file.has_name(place)) {
+            self.files.left(file, place);
+        }
         Ok(())
     }
 

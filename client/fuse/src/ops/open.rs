@@ -151,7 +151,7 @@ impl FileSystem {
 
     /// Opens a file that another process of this mount, or an earlier half of this open, has opened
     /// for writing.
-    async fn join(
+    pub(super) async fn join(
         self: &Arc<Self>,
         who: Caller,
         file: &Arc<SharedFile>,
@@ -174,7 +174,7 @@ impl FileSystem {
             kind: OpenedAs::Direct,
         };
         let begun = match intent(flags) {
-            Intent::Replace => file.truncate(who, 0).await,
+            Intent::Replace => self.truncate_open(who, file, 0).await,
             what @ (Intent::Overwrite | Intent::Change) if file.is_fixed() => {
                 self.begin_edit(file, what).await
             }
@@ -340,7 +340,7 @@ impl FileSystem {
         });
     }
 
-    fn new_content(&self, place: &EntryName, new: NewAttributes) -> NewContent {
+    pub(super) fn new_content(&self, place: &EntryName, new: NewAttributes) -> NewContent {
         NewContent {
             backend: self.backend.clone(),
             spool_dir: self.settings.spool_dir.clone(),
@@ -399,7 +399,6 @@ impl FileSystem {
             place: place.clone(),
             beginning: match held {
                 Some(_) => FileOrigin::CreateHeld,
-                None if exclusive => FileOrigin::CreateReserved,
                 None => FileOrigin::Create,
             },
             attributes: fresh(inode, new),
@@ -523,7 +522,7 @@ impl FileSystem {
         let handle = self
             .handles
             .add(Handle::Shared(file.clone(), Access::Write));
-        let resized = file.truncate(who, size).await;
+        let resized = self.truncate_open(who, file, size).await;
         let published = match resized {
             Ok(()) => self.publish(file).await,
             Err(errno) => Err(errno),
@@ -555,7 +554,7 @@ async fn publish_empty(
 }
 
 /// Attributes of a file that begins now.
-fn fresh(inode: InodeId, new: NewAttributes) -> Attributes {
+pub(super) fn fresh(inode: InodeId, new: NewAttributes) -> Attributes {
     let time = now();
     Attributes {
         inode,

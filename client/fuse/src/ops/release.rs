@@ -76,7 +76,7 @@ impl FileSystem {
         }
         tracing::trace!(file = %file.node, pid = who.pid, ?search, "flush");
         if search.redirected {
-            file.redirected();
+            file.mark_as_log();
         }
         match file.flushed(who.pid, (owner, handle), search.finding) {
             OnFlush::Nothing => Ok(()),

@@ -128,6 +128,9 @@ impl FileSystem {
         }
         let offset = (request.flags & libc::O_APPEND == 0).then_some(request.offset);
         file.write(who, request.owner, offset, request.data).await?;
+        if offset.is_none() {
+            file.mark_as_log();
+        }
         if request.flags & libc::O_DSYNC != 0 {
             file.needs_durability();
         }

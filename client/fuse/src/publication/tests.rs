@@ -145,7 +145,7 @@ fn a_writer_does_not_wait_for_bystanders_but_a_mere_opener_does() {
 #[test]
 fn redirected_output_is_wanted_when_the_program_crashes() {
     let mut file = open();
-    file.redirected();
+    file.mark_as_log();
     file.changed();
     file.flushed(by(SHELL, CloseFinding::Killed));
     assert_eq!(file.released(Access::Write), OnRelease::Publish);

@@ -40,26 +40,15 @@ impl SharedFile {
     /// Takes over the owner, mode and extended attributes that other clients have given to the
     /// visible version. The publication itself reports if that is gone or out of reach.
     pub(super) async fn adopt_changes(&self, backend: &dyn StorageBackend) {
-        let (visible, target) = {
+        let visible = {
             let state = self.state.lock();
-            (
-                state.visible.filter(|_| state.publication.is_pending()),
-                state.target,
-            )
+            state.visible.filter(|_| state.publication.is_pending())
         };
         let Some(visible) = visible else { return };
-        // A file that is filled keeps its extended attributes.
-        let is_filled = matches!(target, PublishTarget::Content { .. });
-        let xattrs = async {
-            if is_filled {
-                None
-            } else {
-                backend.xattrs(visible).await.ok()
-            }
-        };
-        let (current, xattrs) = futures::join!(backend.stat(visible), xattrs);
+        // Also of an empty file: one that cannot be filled in place gets a new version.
+        let (current, xattrs) = futures::join!(backend.stat(visible), backend.xattrs(visible));
         let state = &mut *self.state.lock();
-        if let Some(all) = xattrs {
+        if let Ok(all) = xattrs {
             state.xattrs = all.into_iter().map(|one| (one.name, one.value)).collect();
         }
         let Ok(current) = current else { return };
@@ -113,7 +102,10 @@ impl State {
         }
         self.publication.published();
         self.known = self.attributes;
-        self.target = PublishTarget::Version { of: inode };
+        self.target = match self.attributes.size {
+            0 => PublishTarget::Content { of: inode }, // another client may fill it
+            _ => PublishTarget::Version { of: inode },
+        };
         self.overwrites =
             std::mem::take(&mut self.truncated_again) && self.publication.has_several_writers();
         self.followed = 0;

@@ -8,7 +8,7 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DirectoryCursor, Replace};
-use eggs_proto::{InodeId, InodeKind, Name};
+use eggs_proto::{Attributes, InodeId, InodeKind, Name};
 
 use super::SharedFile;
 use crate::backend::{
@@ -139,6 +139,13 @@ impl SharedFile {
         {
             state.outdated_at = Some(place.clone());
         }
+    }
+
+    /// Returns true if another client has filled the empty version that this mount has published.
+    pub fn is_filled(&self, current: &Attributes) -> bool {
+        let state = self.state.lock();
+        let fills = state.target == PublishTarget::Content { of: current.inode };
+        fills && state.publication.is_unchanged() && current.size > 0
     }
 
     /// Returns true if it stands for an empty file that no process of this mount has written to.

@@ -50,6 +50,12 @@ impl SharedFile {
         self.state.lock().has_name(place)
     }
 
+    /// Returns true if the next publication has to reach several names, all in one directory.
+    pub fn binds_names(&self) -> bool {
+        let state = self.state.lock();
+        state.publication.is_pending() && !state.further.is_empty()
+    }
+
     /// Returns true if the next publication makes a name in this directory.
     pub fn guards(&self, dir: InodeId) -> bool {
         let state = self.state.lock();
@@ -72,17 +78,35 @@ impl SharedFile {
     /// file is in use.
     pub async fn reserve_held_name(&self) -> FsResult<()> {
         let mut content = self.content.try_lock().map_err(|_| Errno::BUSY)?;
-        if self.state.lock().target != PublishTarget::Name(Replace::Never) {
+        if !self.state.lock().is_held() {
             return Ok(());
         }
         let reserved = content.claim(&self.place()).await;
         let mut state = self.state.lock();
         match reserved {
-            Ok(()) => state.is_reserved(),
+            Ok(()) => state.shares_name = true,
             Err(Errno::EXIST) => state.publication.failed(Errno::EXIST),
             Err(_) => {}
         }
         reserved
+    }
+
+    /// Returns true if it was opened with `O_TMPFILE` and has never had a name.
+    pub fn is_unnamed(&self) -> bool {
+        self.state.lock().publication.is_unnamed()
+    }
+
+    /// Gives such a file a free name, and reserves that.
+    pub async fn name(&self, place: &EntryName) -> FsResult<()> {
+        let mut content = self.content.lock().await;
+        content.claim(place).await?;
+        let mut state = self.state.lock();
+        state.place = place.clone();
+        state.takes_name(Replace::Never);
+        state.publication.named();
+        state.attributes.links = 1;
+        state.attributes.ctime = now();
+        Ok(())
     }
 
     /// Gives it one more name. What other clients do not see yet appears there with the next
@@ -159,7 +183,7 @@ impl SharedFile {
                 state.publication.removed();
             } else {
                 state.place.name = state.further.remove(0);
-                state.is_reserved();
+                state.takes_name(Replace::Files); // another transient file has reserved it
             }
             let is_last = state.publication.is_removed();
             state.attributes.links = if is_last {
@@ -208,16 +232,13 @@ impl SharedFile {
         if !self.is_unknown() {
             return Ok(false);
         }
-        let (is_first, further) = {
+        let is_first = {
             let state = self.state.lock();
             if !state.has_name(source) {
                 return Err(Errno::NOENT);
             }
-            (state.place == *source, !state.further.is_empty())
+            state.place == *source
         };
-        if further && source.dir != target.dir {
-            return Err(Errno::XDEV);
-        }
         match (is_first, replace) {
             // All clients have to know that the name is taken.
             (true, Replace::Never) => content.claim(target).await?,
@@ -238,7 +259,7 @@ impl SharedFile {
                 })?;
             }
         }
-        self.state.lock().rename(source, target);
+        self.state.lock().rename(source, target, replace);
         Ok(true)
     }
 
@@ -248,7 +269,7 @@ impl SharedFile {
         if self.place() == *source {
             content.relocate(target.dir, target.name.clone()).await?;
         }
-        self.state.lock().rename(source, target);
+        self.state.lock().rename(source, target, Replace::Files);
         Ok(())
     }
 
@@ -287,7 +308,11 @@ impl SharedFile {
             if let Err(errno) = added {
                 tracing::warn!(dir = %place.dir, %name, %errno, "another client took a name of a file");
                 self.state.lock().further.retain(|known| *known != name);
-                result = Err(errno);
+                result = Err(if errno == Errno::EXIST {
+                    Errno::STALE
+                } else {
+                    errno
+                });
             }
         }
         content.claims.clear().await;
@@ -296,18 +321,31 @@ impl SharedFile {
 }
 
 impl State {
-    /// The publication need not check that the name is free.
-    fn is_reserved(&mut self) {
-        if self.target == PublishTarget::Name(Replace::Never) {
-            self.target = PublishTarget::Name(Replace::Files);
+    /// Returns true if only the leader of the shard keeps the name free.
+    fn is_held(&self) -> bool {
+        self.target == PublishTarget::Name(Replace::Never) && !self.shares_name
+    }
+
+    /// Tells what a file that other clients do not see yet may replace under its new name.
+    fn takes_name(&mut self, replace: Replace) {
+        if let PublishTarget::Name(before) = &mut self.target {
+            *before = replace;
+            self.shares_name = true;
+            self.overwrites &= replace != Replace::Never; // it has truncated another name
         }
     }
 
-    fn rename(&mut self, source: &EntryName, target: &EntryName) {
+    fn rename(&mut self, source: &EntryName, target: &EntryName, replace: Replace) {
+        if source.dir != target.dir {
+            // Hard links in another directory keep the version that is published.
+            let is_first = self.place == *source;
+            self.further
+                .retain(|name| !is_first && *name != source.name);
+        }
         if self.place == *source {
             self.place = target.clone();
             self.outdated_at = None;
-            self.is_reserved();
+            self.takes_name(replace);
         } else if let Some(name) = self.further.iter_mut().find(|name| **name == source.name) {
             *name = target.name.clone();
         }

@@ -6,6 +6,7 @@
 mod common;
 
 mod closing;
+mod committing;
 mod editing;
 mod interrupted;
 mod locks;
@@ -16,5 +17,6 @@ mod posix;
 mod programs;
 mod sharing;
 mod two_hosts;
+mod unnamed;
 mod write_behind;
 mod xattrs;

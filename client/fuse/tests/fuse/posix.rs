@@ -261,21 +261,6 @@ fn exclusive_creation_and_pending_names() {
 }
 
 #[test]
-fn a_name_taken_by_another_client_meanwhile() {
-    let m = mounted!();
-    let file = OpenOptions::new()
-        .write(true)
-        .create_new(true)
-        .open(m.path("g"))
-        .unwrap();
-    file.write_all_at(b"mine", 0).unwrap();
-    m.fake.put("g", b"theirs");
-    drop(file);
-    m.settle();
-    assert_eq!(m.text("g").unwrap(), "mine", "the last close wins");
-}
-
-#[test]
 fn unlinking_and_renaming_what_is_being_written() {
     let m = mounted!();
     let write = |name: &str, text: &str| {

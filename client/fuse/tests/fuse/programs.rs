@@ -145,3 +145,19 @@ fn nothing_depends_on_caching() {
     );
     m.settle();
 }
+
+#[test]
+fn truncating_a_stamp_file_changes_its_time() {
+    let m = mounted!();
+    for truncate in [
+        ": > stamp",
+        "truncate -s 0 stamp",
+        "perl -e 'truncate q(stamp), 0'",
+    ] {
+        m.run(
+            "sh",
+            &format!("touch -d 2001-01-01 stamp; touch -d 2002-01-01 source; {truncate}"),
+        );
+        m.run("sh", "test stamp -nt source");
+    }
+}

@@ -113,3 +113,45 @@ put('f', 'again')
 both('f', 'again')",
     );
 }
+
+#[test]
+fn an_exclusive_file_replaces_no_content_of_another_host() {
+    on_two_hosts(
+        "fd = os.open('f', O_CREAT | O_EXCL | O_WRONLY); os.write(fd, b'ours')
+put(there('new'), 'theirs'); os.rename(there('new'), there('f'))
+assert is_stale(os.close, fd)
+both('f', 'theirs')",
+    );
+}
+
+#[test]
+fn an_empty_version_that_another_host_has_filled_is_not_overwritten() {
+    on_two_hosts(
+        "fd = os.open('f', O_CREAT | O_WRONLY); os.fsync(fd)
+put(there('f'), 'theirs')
+os.write(fd, b'ours')
+assert all(is_stale(call, fd) for call in [os.fsync, os.fsync, os.close])
+both('f', 'theirs')",
+    );
+}
+
+#[test]
+fn a_link_stays_when_an_open_file_leaves_its_directory() {
+    on_two_hosts(
+        "os.mkdir('d'); put('f', 'old')
+fd = os.open('f', O_RDWR); os.link('f', 'link'); os.rename('f', 'd/f'); os.close(fd)
+both('link', 'old'); both('d/f', 'old'); both('d/link', None)",
+    );
+}
+
+#[test]
+fn an_open_file_follows_an_exchange() {
+    on_two_hosts(
+        "import ctypes
+put('a', ''); put('b', 'other')
+fd = os.open('a', O_WRONLY); os.write(fd, b'ours')
+assert ctypes.CDLL(None).renameat2(-100, b'a', -100, b'b', 2) == 0
+os.close(fd)
+both('a', 'other'); both('b', 'ours')",
+    );
+}

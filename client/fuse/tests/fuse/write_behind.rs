@@ -319,3 +319,19 @@ os.close(fd); os.write(go, b'.'); os.wait()",
     assert_eq!(sync(&m, ""), 0);
     assert_eq!(m.text("f").unwrap(), "x");
 }
+
+#[test]
+fn a_slow_answer_does_not_take_a_change_of_a_directory_back() {
+    let m = mounted!(WRITE_BEHIND);
+    fs::create_dir(m.path("d")).unwrap();
+    let dir = File::open(m.path("d")).unwrap();
+    m.fake.set_fault(paused());
+    assert_eq!(write(&m, "d/f"), 0);
+    dir.set_permissions(Permissions::from_mode(0o700)).unwrap();
+    // The mount sends the change while the old mode is on its way.
+    m.fake.set_fault(Fault {
+        stat_delay: SLOW * 2,
+        ..slow()
+    });
+    assert_eq!(dir.metadata().unwrap().permissions().mode() & 0o777, 0o700);
+}

@@ -335,16 +335,15 @@ impl StorageBackend for Fake {
     }
 
     async fn stat(&self, inode: InodeId) -> FsResult<Attributes> {
-        let delay = self.lock().fault.stat_delay;
+        let (delay, found) = {
+            let inner = self.lock();
+            let found = inner.inodes.get(&inode).map(|_| inner.shown(inode));
+            (inner.fault.stat_delay, found)
+        };
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;
         }
-        let inner = self.lock();
-        inner
-            .inodes
-            .get(&inode)
-            .map(|_| inner.shown(inode))
-            .ok_or(Errno::NOENT)
+        found.ok_or(Errno::NOENT)
     }
 
     async fn list(&self, from: ListFrom) -> FsResult<Listing> {

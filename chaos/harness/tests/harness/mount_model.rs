@@ -1,0 +1,36 @@
+//! Random system calls on mounts of a real cluster agree with the models in `chaos/mount-model`.
+//!
+//! `MOUNT_SEEDS=100` searches for longer, and `run.py` does so on any cluster.
+
+use anyhow::Result;
+use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};
+
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../mount-model/run.py");
+/// Sequences of calls for each kind of mount.
+const SEEDS: usize = 20;
+
+#[test]
+fn mounts_behave_like_their_models() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::default())?;
+    cluster.wait_healthy()?;
+    let secret = cluster.dir().join("secret/client");
+    let seeds = std::env::var("MOUNT_SEEDS").map_or(Ok(SEEDS), |seeds| seeds.parse())?;
+    let second = ExtraMount::start(&cluster, &secret, &["--edit"])?;
+    let beside = format!("--edits --second {}", second.point().display());
+    let kinds: [(&[&str], &str); 5] = [
+        (&[], ""),
+        (&["--edit"], "--edits"),
+        (&["--edit", "--write-behind"], "--edits"),
+        (&["--edit", "--cache-ms=1000"], "--edits"),
+        (&["--edit"], &beside),
+    ];
+    for (number, (options, model)) in kinds.into_iter().enumerate() {
+        println!("eggsfuse {}, run.py {model}", options.join(" "));
+        let mount = ExtraMount::start(&cluster, &secret, options)?;
+        let places = format!("--mount {} --observer $PWD", mount.point().display());
+        let range = format!("--first-seed {} --seeds {seeds}", number * seeds);
+        let line = format!("python3 -B {SCRIPT} {places} {model} {range} >&2");
+        cluster.shell("bash", &line)?.ok()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,290 @@
+"""One process makes the same calls on a mount and on a local disk. Both have to answer alike.
+
+The differences that docs/use/mount.md names are the only ones allowed. A second mount has to show
+each file that is not open for writing.
+"""
+import os
+from dataclasses import dataclass, field
+
+import calls
+from calls import NAMES, PICKS, outcome
+from search import step
+
+OPENS = [
+    'WRONLY|CREAT|TRUNC', 'RDWR|CREAT', 'WRONLY|CREAT|APPEND', 'RDWR|CREAT|EXCL', 'RDONLY',
+    'WRONLY', 'RDWR|TRUNC', 'RDONLY|CREAT',
+]
+# Content is inline up to 4 KiB, and stays in the memory of the mount up to 1 MiB.
+SIZES = [3, 3, 3, 3, 3, 5000, 5000, 1_100_000]
+OFFSETS = [0, 2, 6000]
+DESCRIPTORS_MAX = 5
+
+
+@dataclass
+class Descriptor:
+    """The same open on both file systems."""
+    mounted: int
+    local: int
+    flags: int
+    # The contents that the file has had since the open. A reader may keep any of these versions.
+    versions: set = field(default_factory=set)
+    # False after a link in another directory, which leads to what was published.
+    may_change: bool = True
+
+    @property
+    def writes(self):
+        return self.flags & os.O_ACCMODE != os.O_RDONLY
+
+    @property
+    def reads(self):
+        return self.flags & os.O_ACCMODE != os.O_WRONLY
+
+    def local_status(self):
+        return os.fstat(self.local)
+
+
+class OneHost:
+    def __init__(self, places):
+        self.places = places
+        self.mounted, self.other, self.local = places.first, places.observer, places.local
+        self.descriptors = []
+        self.writes = 0
+
+    def both(self, call, mounted, local, refusals=()):
+        """Makes a call on both file systems. Returns both results, or None after an error."""
+        error, result = outcome(call, *mounted)
+        if error in refusals or error == 'EROFS' and not self.places.edits:
+            return None
+        expected, local_result = outcome(call, *local)
+        assert error == expected, f'the mount answers {error}, a local disk {expected}'
+        for descriptor in self.descriptors:
+            self.note_version(descriptor)
+        self.note_far_links()
+        return None if error else (result, local_result)
+
+    def by_name(self, call, *names, refusals=()):
+        paths = [[root / name for name in names] for root in (self.mounted, self.local)]
+        return self.both(call, *paths, refusals)
+
+    def by_descriptor(self, call, descriptor):
+        return self.both(call, [descriptor.mounted], [descriptor.local])
+
+    def note_version(self, descriptor):
+        if not descriptor.writes:
+            descriptor.versions.add(calls.read_all(descriptor.local))
+
+    def note_far_links(self):
+        near, far = (
+            {entry.inode() for entry in os.scandir(self.local / directory)}
+            for directory in ('.', calls.DIRECTORY))
+        for descriptor in self.descriptors:
+            descriptor.may_change &= descriptor.local_status().st_ino not in near & far
+
+    def pick(self, number):
+        return self.descriptors[number % len(self.descriptors)]
+
+    def status(self, name):
+        return outcome(os.stat, self.local / name)[1]
+
+    def is_linked(self, name):
+        """A change of such a file would take only one of its names to the new version."""
+        status = self.status(name)
+        return status and status.st_nlink > 1
+
+    def is_written(self, name):
+        status = self.status(name)
+        writers = [each.local_status() for each in self.descriptors if each.writes]
+        return status and any(os.path.samestat(status, writer) for writer in writers)
+
+    def add(self, opened, flags):
+        if opened:
+            self.descriptors.append(Descriptor(*opened, flags))
+            self.note_version(self.descriptors[-1])
+
+    @step(name=NAMES, how=OPENS)
+    def open(self, name, how):
+        flags = calls.flags_of(how)
+        if len(self.descriptors) < DESCRIPTORS_MAX and ('RDONLY' in how or not self.is_linked(name)):
+            self.add(self.by_name(lambda path: os.open(path, flags, 0o644), name), flags)
+
+    @step(directory=['.', calls.DIRECTORY])
+    def open_unnamed(self, directory):
+        flags = os.O_TMPFILE | os.O_RDWR
+        if len(self.descriptors) < DESCRIPTORS_MAX:
+            self.add(self.by_name(lambda path: os.open(path, flags, 0o644), directory), flags)
+
+    @step(name=NAMES, size=[0, 3, 5000], how=['TRUNC', 'APPEND'])
+    def put(self, name, size, how):
+        before = len(self.descriptors)
+        self.open(name, f'WRONLY|CREAT|{how}')
+        if len(self.descriptors) > before:
+            self.write(before, size, 0)
+            self.close(before)
+
+    @step(which=PICKS, size=SIZES, offset=OFFSETS)
+    def write(self, which, size, offset):
+        self.writes += 1
+        data, descriptor = calls.unique_bytes(self.writes, size), self.pick(which)
+        if descriptor.may_change:
+            self.by_descriptor(lambda number: os.pwrite(number, data, offset), descriptor)
+
+    @step(which=PICKS, size=OFFSETS)
+    def resize(self, which, size):
+        if self.pick(which).may_change:
+            self.by_descriptor(lambda number: os.ftruncate(number, size), self.pick(which))
+
+    @step(which=PICKS, offset=[0, 2])
+    def write_mapped(self, which, offset):
+        self.writes += 1
+        data, descriptor = calls.unique_bytes(self.writes, 1), self.pick(which)
+        if descriptor.may_change and descriptor.local_status().st_size > offset:
+            self.by_descriptor(lambda number: calls.write_mapped(number, data, offset), descriptor)
+
+    @step(which=PICKS, source=NAMES)
+    def copy_into(self, which, source):
+        descriptor, status = self.pick(which), self.status(source)
+        if descriptor.may_change and status and status.st_ino != descriptor.local_status().st_ino:
+            mounted = self.mounted / source, descriptor.mounted
+            self.both(calls.copy_into, mounted, (self.local / source, descriptor.local))
+
+    @step(which=PICKS)
+    def chmod_descriptor(self, which):
+        descriptor = self.pick(which)
+        if descriptor.writes and descriptor.may_change:
+            self.by_descriptor(lambda number: os.fchmod(number, 0o640), descriptor)
+
+    @step(is_killed=[False, True])
+    def fork(self, is_killed):
+        calls.in_child(lambda: None, is_killed)
+
+    @step(which=PICKS, is_killed=[False, True])
+    def write_in_child(self, which, is_killed):
+        descriptor = self.pick(which)
+        self.writes += 1
+        data = calls.unique_bytes(self.writes, 3)
+        if descriptor.may_change and self.places.edits:
+            self.by_descriptor(
+                lambda number: calls.in_child(lambda: os.pwrite(number, data, 1), is_killed),
+                descriptor)
+
+    @step(name=NAMES, size=SIZES)
+    def crash(self, name, size):
+        """A program is killed while it writes a file anew. That changes nothing."""
+        status = self.status(name)
+        if not self.is_written(name) and (not status or status.st_size):
+            def work():
+                os.write(os.open(self.mounted / name, calls.flags_of(OPENS[0])), b'x' * size)
+            calls.in_child(work, is_killed=True)
+
+    @step()
+    def move_directory_and_back(self):
+        for names in (calls.DIRECTORY, 'moved'), ('moved', calls.DIRECTORY):
+            paths = [[root / name for name in names] for root in (self.mounted, self.local)]
+            for source, to in paths:
+                os.rename(source, to)
+
+    @step(name=NAMES, size=OFFSETS)
+    def truncate(self, name, size):
+        if not self.is_linked(name):
+            self.by_name(lambda path: os.truncate(path, size), name)
+
+    @step(which=PICKS)
+    def sync(self, which):
+        self.by_descriptor(os.fsync, self.pick(which))
+
+    @step(which=PICKS)
+    def close_duplicate(self, which):
+        self.by_descriptor(lambda number: os.close(os.dup(number)), self.pick(which))
+
+    @step(which=PICKS)
+    def close(self, which):
+        descriptor = self.pick(which)
+        self.descriptors.remove(descriptor)
+        os.close(descriptor.local)
+        os.close(descriptor.mounted)
+
+    @step(source=NAMES, to=NAMES, flags=[0, 0, calls.NOREPLACE, calls.EXCHANGE])
+    def rename(self, source, to, flags):
+        refusals = []
+        if self.is_written(source) and self.is_linked(source):
+            refusals += ['EXDEV', 'EBUSY']
+        if flags == calls.EXCHANGE and (self.is_written(source) or self.is_written(to)):
+            refusals += ['EBUSY']
+        if flags == calls.EXCHANGE and (self.is_linked(source) or self.is_linked(to)):
+            refusals += ['EXDEV']
+        self.by_name(lambda *paths: calls.rename(*paths, flags), source, to, refusals=refusals)
+
+    @step(source=NAMES, to=NAMES)
+    def link(self, source, to):
+        self.by_name(os.link, source, to, refusals=['EXDEV'] * bool(self.is_written(source)))
+
+    @step(which=PICKS, to=NAMES)
+    def link_descriptor(self, which, to):
+        descriptor = self.pick(which)
+        if descriptor.writes:
+            mounted = descriptor.mounted, self.mounted / to
+            local = descriptor.local, self.local / to
+            self.both(calls.link_descriptor, mounted, local, ['EXDEV'])
+
+    @step(name=NAMES)
+    def unlink(self, name):
+        self.by_name(os.unlink, name)
+
+    @step(name=NAMES, mode=[0o600, 0o755])
+    def chmod(self, name, mode):
+        self.by_name(lambda path: os.chmod(path, mode), name)
+
+    @step(name=NAMES, value=[b'1', b'2', None])
+    def set_xattr(self, name, value):
+        if value:
+            self.by_name(lambda path: os.setxattr(path, 'user.key', value), name)
+        else:
+            self.by_name(lambda path: os.removexattr(path, 'user.key'), name)
+
+    @step(name=NAMES)
+    def set_time(self, name):
+        self.by_name(lambda path: os.utime(path, (7, 7)), name)
+
+    @step(which=PICKS)
+    def read(self, which):
+        descriptor = self.pick(which)
+        if not descriptor.writes:
+            assert calls.read_all(descriptor.mounted) in descriptor.versions
+            return
+        if not descriptor.may_change:
+            return
+        mounted, local = os.fstat(descriptor.mounted), descriptor.local_status()
+        assert (mounted.st_size, mounted.st_mode) == (local.st_size, local.st_mode)
+        assert bool(mounted.st_nlink) == bool(local.st_nlink), 'only one of them has a name'
+        if descriptor.reads:
+            assert calls.read_all(descriptor.mounted) == calls.read_all(descriptor.local)
+
+    @step()
+    def compare(self):
+        names = calls.files_below(self.local)
+        assert calls.files_below(self.mounted) == names
+        self.compare_files(self.mounted, names)
+
+    @step()
+    def compare_other_host(self):
+        self.places.wait_until_stored()
+        names = calls.files_below(self.local)
+        if not any(descriptor.writes for descriptor in self.descriptors):
+            assert calls.files_below(self.other) == names
+        self.compare_files(self.other, [name for name in names if not self.is_written(name)])
+
+    def compare_files(self, root, names):
+        for name in names:
+            mounted, local = calls.description(root / name), calls.description(self.local / name)
+            assert mounted == local, f'{root / name} is {mounted}, on a local disk {local}'
+            assert (os.stat(root / name).st_mtime == 7) == (self.status(name).st_mtime == 7), name
+
+    def finish(self):
+        while self.descriptors:
+            self.close(0)
+        self.compare_other_host()
+        self.compare()
+
+    def abandon(self):
+        while self.descriptors:
+            outcome(self.close, 0)

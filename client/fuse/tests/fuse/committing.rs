@@ -1,0 +1,53 @@
+//! What a program has committed stays, also if the program is killed before it closes the file.
+
+use crate::common::Mounted;
+
+/// Runs Python code and kills it.
+fn crash(m: &Mounted, code: &str) {
+    let code = format!("import os\n{code}\nos.kill(os.getpid(), 9)");
+    let output = m.command("python3", &["-c", &code]);
+    assert_eq!(String::from_utf8_lossy(&output.stderr), "");
+    m.settle();
+}
+
+#[test]
+fn a_rename_or_link_after_fsync_publishes_the_file() {
+    let m = mounted!();
+    m.run("sh", "mkdir d; echo stale > stale; touch empty");
+    for (temporary, commit, name) in [
+        ("new", "rename", "a"),
+        ("stale", "rename", "a"),
+        ("empty", "rename", "a"),
+        ("near", "link", "b"),
+        ("far", "link", "d/c"),
+    ] {
+        let code = format!(
+            "file = open('{temporary}', 'wb', 0); file.write(b'from {temporary}')
+os.fsync(file.fileno()); os.{commit}('{temporary}', '{name}')"
+        );
+        crash(&m, &code);
+        assert_eq!(m.text(name), Some(format!("from {temporary}")));
+    }
+}
+
+#[test]
+fn a_write_after_fsync_is_not_committed() {
+    let m = mounted!();
+    m.fake.put("f", b"old");
+    crash(
+        &m,
+        "file = open('new', 'wb', 0); os.fsync(file.fileno()); file.write(b'half')
+os.rename('new', 'f')",
+    );
+    assert_eq!(m.text("f").as_deref(), Some("old"));
+}
+
+#[test]
+fn a_log_outlasts_its_killed_writer() {
+    let m = mounted!();
+    crash(
+        &m,
+        "import logging; logging.basicConfig(filename='log'); logging.error('why')",
+    );
+    assert_eq!(m.text("log").as_deref(), Some("ERROR:root:why\n"));
+}
