@@ -321,7 +321,9 @@ impl PublicationState {
             Access::Read => self.readers = self.readers.saturating_sub(1),
             Access::Write => self.writers = self.writers.saturating_sub(1),
         }
-        if self.writers > 0 || access == Access::Read {
+        // A reader can still give a name to an unnamed file.
+        let may_get_name = self.is_unnamed() && self.readers > 0;
+        if self.writers > 0 || access == Access::Read || may_get_name {
             return OnRelease::Nothing;
         }
         // Out of sight, a close after the last write may be that of the process that wrote.

@@ -233,9 +233,6 @@ impl SharedFile {
     /// A thread opened it.
     pub fn opened(&self, thread: u32, access: Access) {
         let mut state = self.state.lock();
-        if access == Access::Write && state.publication.is_unchanged() {
-            state.overwrites = false; // it builds on what is published, unless it truncates
-        }
         state.publication.opened(access);
         state.mapping.reopened();
         let expected = state
@@ -251,6 +248,12 @@ impl SharedFile {
             let number = state.number(self.node);
             state.openers.push(OpeningThread { thread, number });
         }
+    }
+
+    /// A process opens it for writing without truncating it, and so builds on what is published.
+    pub fn keep_content(&self) {
+        let mut state = self.state.lock();
+        state.overwrites &= !state.publication.is_unchanged();
     }
 
     /// A thread was sent back to look its name up. It is going to open the file.
@@ -434,7 +437,7 @@ impl SharedFile {
         let mut content = self.content.lock().await;
         if size == 0 {
             let mut state = self.state.lock();
-            state.truncated_again = state.overwrites;
+            state.truncated_again = state.overwrites || state.publication.has_several_writers();
             state.overwrites = true;
             state.fixed = false;
         }

@@ -56,8 +56,8 @@ impl FileSystem {
             if file.is_unnamed() {
                 return self.link_unnamed(&file, target).await;
             }
-            if file.is_synced() {
-                self.publish(&file).await?; // as for a rename
+            if file.place().dir == target.dir {
+                self.commit(&file).await?;
             }
             let attributes = file.link(&self.backend, &target).await?;
             self.files.update_names(&file);
@@ -108,6 +108,12 @@ impl FileSystem {
             self.changes_sent(place.dir).await;
             self.stored_at(place).await;
         }
+        let exchanged = (*replace == Replace::Exchange).then_some(target);
+        for place in std::iter::once(source).chain(exchanged) {
+            if let Some(file) = self.written_at(place) {
+                self.commit(&file).await?;
+            }
+        }
         let replaced = self.written_at(target);
         match replace {
             Replace::Exchange => return self.exchange(rename).await,
@@ -119,11 +125,6 @@ impl FileSystem {
             && Arc::ptr_eq(moved, replaced)
         {
             return Ok(()); // two names of one file
-        }
-        // Write, fsync, rename: programs replace a file like this, and take that for durable.
-        let synced = moved.clone().filter(|file| file.is_synced());
-        if let Some(file) = synced.as_ref().filter(|file| !file.is_unknown()) {
-            self.publish(file).await?; // else the target would get the version before
         }
         if source.dir != target.dir && moved.as_ref().is_some_and(|file| file.binds_names()) {
             return Err(Errno::XDEV);
@@ -161,16 +162,25 @@ impl FileSystem {
             }
         }
         self.names.lock().renamed(source, target.clone());
-        match synced {
-            Some(file) if here_only => self.publish(&file).await,
-            Some(_) | None => Ok(()),
+        Ok(())
+    }
+
+    /// Write, `fsync`, rename or link: programs commit a file like this, and take it for durable.
+    /// Fails if the content is lost, so that no name gets the version before.
+    async fn commit(&self, file: &Arc<SharedFile>) -> FsResult<()> {
+        if file.is_synced() {
+            self.publish(file).await?;
         }
+        file.failure().map_or(Ok(()), Err)
     }
 
     async fn exchange(&self, rename: RenameRequest) -> FsResult<()> {
         let RenameRequest { source, target, .. } = &rename;
         let files = [source, target].map(|place| self.written_at(place));
-        if (files.iter().flatten()).any(|file| file.is_hidden() || file.places().len() > 1) {
+        let is_busy = |file: &Arc<SharedFile>| {
+            file.is_pending() || file.is_hidden() || file.places().len() > 1
+        };
+        if files.iter().flatten().any(is_busy) {
             return Err(Errno::BUSY);
         }
         self.backend.rename(&rename).await?;

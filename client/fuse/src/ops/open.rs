@@ -158,6 +158,9 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<OpenedFile> {
         let access = access(flags);
+        if matches!(intent(flags), Intent::Overwrite | Intent::Change) {
+            file.keep_content();
+        }
         file.opened(who.pid, access);
         if access == Access::Write && who.pid != 0 && file.original() != file.node {
             let mut readers = self.handles.readers_of(file.original()).into_iter();
@@ -518,6 +521,7 @@ impl FileSystem {
         file: &Arc<SharedFile>,
         size: u64,
     ) -> FsResult<()> {
+        file.keep_content();
         file.opened(who.pid, Access::Write);
         let handle = self
             .handles

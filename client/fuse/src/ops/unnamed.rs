@@ -60,7 +60,7 @@ impl FileSystem {
     ) -> FsResult<Attributes> {
         file.name(&place).await?;
         if let Err(errno) = self.publish(file).await {
-            file.remove_name(&place).await;
+            file.withdraw_name().await;
             self.files.left(file, &place);
             return Err(errno);
         }

@@ -109,6 +109,14 @@ impl SharedFile {
         Ok(())
     }
 
+    /// Takes that name back, because the file cannot be published.
+    pub async fn withdraw_name(&self) {
+        self.remove_name(&self.place()).await;
+        if let Err(errno) = self.content.lock().await.end_claim().await {
+            tracing::debug!(%errno, "a name stays reserved until its file is closed");
+        }
+    }
+
     /// Gives it one more name. What other clients do not see yet appears there with the next
     /// publication.
     pub async fn link(

@@ -1,6 +1,8 @@
 //! What a program has committed stays, also if the program is killed before it closes the file.
 
-use crate::common::Mounted;
+use eggs_fuse::Errno;
+
+use crate::common::{Fault, Mounted};
 
 /// Runs Python code and kills it.
 fn crash(m: &Mounted, code: &str) {
@@ -19,7 +21,7 @@ fn a_rename_or_link_after_fsync_publishes_the_file() {
         ("stale", "rename", "a"),
         ("empty", "rename", "a"),
         ("near", "link", "b"),
-        ("far", "link", "d/c"),
+        ("far", "rename", "d/c"),
     ] {
         let code = format!(
             "file = open('{temporary}', 'wb', 0); file.write(b'from {temporary}')
@@ -50,4 +52,23 @@ fn a_log_outlasts_its_killed_writer() {
         "import logging; logging.basicConfig(filename='log'); logging.error('why')",
     );
     assert_eq!(m.text("log").as_deref(), Some("ERROR:root:why\n"));
+}
+
+#[test]
+fn a_rename_that_cannot_store_the_file_leaves_its_target_however_often_it_is_tried() {
+    let m = mounted!();
+    m.run("sh", "echo old > f; echo stale > stale");
+    m.fake.set_fault(Fault {
+        link: Some(Errno::NOSPC),
+        ..Fault::default()
+    });
+    m.python(
+        "for name in 'new', 'stale':
+    fd = os.open(name, os.O_CREAT | os.O_TRUNC | os.O_WRONLY); os.write(fd, b'x'); os.fsync(fd)
+    for _ in range(2):
+        try: os.rename(name, 'f')
+        except OSError as error: assert error.errno == 28
+        assert open('f').read() == 'old\\n'",
+    );
+    assert_eq!(m.text("f").as_deref(), Some("old\n"));
 }

@@ -149,8 +149,9 @@ fn an_open_file_follows_an_exchange() {
     on_two_hosts(
         "import ctypes
 put('a', ''); put('b', 'other')
-fd = os.open('a', O_WRONLY); os.write(fd, b'ours')
+fd = os.open('a', O_WRONLY)
 assert ctypes.CDLL(None).renameat2(-100, b'a', -100, b'b', 2) == 0
+os.write(fd, b'ours')
 os.close(fd)
 both('a', 'other'); both('b', 'ours')",
     );

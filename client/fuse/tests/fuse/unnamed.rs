@@ -53,8 +53,23 @@ fn a_link_that_cannot_store_the_file_leaves_no_name() {
         ..Fault::default()
     });
     m.python(&format!(
-        "{PRELUDE}assert link('f') == 'ENOSPC' and os.listdir() == []"
+        "{PRELUDE}os.write(fd, b'x' * 3_000_000)
+assert link('f') == 'ENOSPC' and os.listdir() == []
+os.mkdir('f')"
     ));
     m.settle();
     assert_eq!(m.fake.claims(), 0);
+}
+
+#[test]
+fn a_reader_can_link_an_unnamed_file_that_its_writer_has_closed() {
+    let m = mounted!();
+    m.python(&format!(
+        "{PRELUDE}os.write(fd, b'ours')
+writer, fd = fd, os.open(f'/proc/self/fd/{{fd}}', os.O_RDONLY)
+os.close(writer)
+assert link('f') is None"
+    ));
+    m.settle();
+    assert_eq!(m.text("f").as_deref(), Some("ours"));
 }
