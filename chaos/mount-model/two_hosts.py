@@ -186,7 +186,8 @@ class TwoHosts:
     @step(host=HOSTS, source=NAMES, to=NAMES)
     def link(self, host, source, to):
         error, _ = outcome(os.link, self.roots[host] / source, self.roots[host] / to)
-        assert error in (None, 'ENOENT', 'EEXIST', 'EXDEV'), error
+        is_contested = any(each.is_contested and source in each.aliases for each in self.sessions())
+        assert error in [None, 'ENOENT', 'EEXIST', 'EXDEV'] + ['ESTALE'] * is_contested, error
         if not error:
             self.touch(host, [source, to])
             self.add_alias(host, source, to, overrides=False)

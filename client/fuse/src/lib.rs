@@ -14,7 +14,7 @@
 //! - All processes of this mount that open a file being written share it ([`shared_file`]). Other
 //!   clients see it, whole, when its last descriptor is closed, and that close tells whether it
 //!   worked. [`process`] finds out which process closes, and how; [`publication`] decides.
-//! - A rename or link after `fsync` publishes at once, as does the link of an `O_TMPFILE`.
+//! - A rename after `fsync` publishes at once, as does the link of an `O_TMPFILE`.
 //! - An empty file is filled and keeps its inode. A file with content can only be replaced
 //!   (`O_TRUNC`), or edited with `--edit`: the open is answered with `ESTALE` once, see [`ops`]; so
 //!   the new content has an inode of its own from the beginning, and no page, size or mapping of

@@ -45,7 +45,19 @@ impl NameTable {
         self.assign(place, inode);
     }
 
-    /// The same for a new hard link. The source stays the latest name: the kernel may still use
+    /// The inode at `place` has no other name, whatever the kernel was told before.
+    pub fn has_only(&mut self, place: &EntryName, inode: InodeId) {
+        let known = self
+            .inodes
+            .get(&inode)
+            .map_or(&[][..], |known| &known.places);
+        let others = known.iter().filter(|other| *other != place).cloned();
+        for other in others.collect::<Vec<_>>() {
+            self.removed(&other);
+        }
+    }
+
+    /// The kernel was told of a new hard link. The source stays the latest name: the kernel may still use
     /// that one without a lookup.
     pub fn linked(&mut self, source: EntryName, target: EntryName, inode: InodeId) {
         self.looked_up(target, inode);

@@ -81,6 +81,14 @@ impl OpenFiles {
         self.update_names(file);
     }
 
+    /// The same for those of its earlier names that it no longer has.
+    pub fn left_any(&self, file: &Arc<SharedFile>, before: &[EntryName]) {
+        for place in before.iter().filter(|place| !file.has_name(place)) {
+            self.0.lock().leave(place, file);
+        }
+        self.update_names(file);
+    }
+
     /// The file that the kernel knows by this number.
     pub fn get(&self, node: InodeId) -> Option<Arc<SharedFile>> {
         self.0.lock().inodes.get(&node).cloned()

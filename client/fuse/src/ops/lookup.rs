@@ -60,7 +60,12 @@ impl FileSystem {
             self.reopening.found_link(caller.pid, place.clone());
         }
         self.groups.note(&seen.attributes);
-        self.names.lock().looked_up(place, seen.attributes.inode);
+        let mut names = self.names.lock();
+        if seen.attributes.links == 1 && !seen.pending {
+            names.has_only(&place, seen.attributes.inode);
+        }
+        names.looked_up(place, seen.attributes.inode);
+        drop(names);
         if self.settings.cache.is_zero() && !seen.pending {
             self.recent.put(caller.pid, seen.attributes);
         }

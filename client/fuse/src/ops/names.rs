@@ -202,9 +202,7 @@ impl FileSystem {
     ) -> FsResult<()> {
         let before = file.places();
         file.renamed(source, target).await?;
-        for place in before.iter().filter(|place| !file.has_name(place)) {
-            self.files.left(file, place);
-        }
+        self.files.left_any(file, &before);
         Ok(())
     }
 

@@ -290,15 +290,14 @@ impl FileSystem {
     }
 
     pub(crate) async fn publish(&self, file: &Arc<SharedFile>) -> FsResult<()> {
-        let before = file.place();
+        let (first, before) = (file.place(), file.places());
         let published = file.publish().await;
+        // Another client may have renamed it, or have removed one of its names.
         let place = file.place();
-        if place != before {
-            // Another client has renamed it.
-            self.names.lock().renamed(&before, place);
-            self.files.left(file, &before);
+        if place != first {
+            self.names.lock().renamed(&first, place);
         }
-        self.files.update_names(file);
+        self.files.left_any(file, &before);
         if let Some(published) = published? {
             if published.inode != file.node {
                 let (old, new) = (file.node, published.inode);

@@ -156,3 +156,23 @@ os.close(fd)
 both('a', 'other'); both('b', 'ours')",
     );
 }
+
+#[test]
+fn a_link_that_another_host_has_removed_does_not_stay_in_listings() {
+    on_two_hosts(
+        "put('f', 'old')
+fd = os.open('f', O_WRONLY); os.link('f', 'link'); os.write(fd, b'new')
+os.unlink(there('link')); os.close(fd)
+assert os.listdir() == ['f']",
+    );
+}
+
+#[test]
+fn a_former_link_is_not_changed_in_place_of_the_file() {
+    on_two_hosts(
+        "put('f', 'old'); os.link('f', 'former'); os.stat('former')
+os.unlink(there('former')); put(there('former'), 'theirs')
+put('f', 'new')
+both('f', 'new'); both('former', 'theirs')",
+    );
+}
