@@ -104,7 +104,8 @@ class OneHost:
     @step(name=NAMES, how=OPENS)
     def open(self, name, how):
         flags = calls.flags_of(how)
-        if len(self.descriptors) < DESCRIPTORS_MAX and ('RDONLY' in how or not self.is_linked(name)):
+        has_room = len(self.descriptors) < DESCRIPTORS_MAX
+        if has_room and ('RDONLY' in how or not self.is_linked(name)):
             self.add(self.by_name(lambda path: os.open(path, flags, 0o644), name), flags)
 
     @step(directory=['.', calls.DIRECTORY])

@@ -86,8 +86,7 @@ class TwoHosts:
         session.aliases.add(name)
         session.overrides |= 'TRUNC' in how
         session.is_dirty |= 'TRUNC' in how or name not in self.published
-        others = [other for other in self.sessions() if other is not session and name in other.aliases]
-        session.is_contested |= bool(others)
+        session.is_contested |= any(name in other.aliases for other in self.sessions() - {session})
         self.touch(host, [name], [name] * ('TRUNC' in how))
         if 'TRUNC' in how:
             session.lines.clear()
