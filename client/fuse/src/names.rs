@@ -57,8 +57,8 @@ impl NameTable {
         }
     }
 
-    /// The kernel was told of a new hard link. The source stays the latest name: the kernel may still use
-    /// that one without a lookup.
+    /// The kernel was told of a new hard link. The source stays the latest name: the kernel may
+    /// still use that one without a lookup.
     pub fn linked(&mut self, source: EntryName, target: EntryName, inode: InodeId) {
         self.looked_up(target, inode);
         if self.inode(&source) == Some(inode) {

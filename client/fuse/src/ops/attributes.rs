@@ -28,7 +28,7 @@ impl FileSystem {
         self: &Arc<Self>,
         who: Caller,
         inode: InodeId,
-        mut change: SetattrRequest,
+        change: SetattrRequest,
     ) -> FsResult<SeenAttributes> {
         if self.settings.write_behind && inode.is_directory() {
             let attributes = self.change_directory(inode, change.attributes).await?;
@@ -56,7 +56,7 @@ impl FileSystem {
             if size != current.size || self.names.lock().is_superseded(inode) {
                 self.resize(who, &current, size).await?;
             } else {
-                change.attributes.mtime.get_or_insert(NewTime::Now);
+                may_be_refused(self.set(inode, touch()).await.map(drop))?;
             }
         }
         let attributes = self.set(inode, change.attributes).await?;
@@ -76,14 +76,7 @@ impl FileSystem {
         if !keeps_size {
             return Ok(());
         }
-        let touch = AttributeChange {
-            mtime: Some(NewTime::Now),
-            ..AttributeChange::default()
-        };
-        match self.change_open(file, touch).await {
-            Err(Errno::NOENT) => Ok(()), // another client has removed it
-            changed => changed,
-        }
+        may_be_refused(self.change_open(file, touch()).await)
     }
 
     async fn change_open(&self, file: &SharedFile, change: AttributeChange) -> FsResult<()> {
@@ -111,5 +104,21 @@ impl FileSystem {
             place.unwrap_or(InodeId::ROOT)
         };
         self.backend.space(dir).await
+    }
+}
+
+fn touch() -> AttributeChange {
+    AttributeChange {
+        mtime: Some(NewTime::Now),
+        ..AttributeChange::default()
+    }
+}
+
+/// A truncation succeeds without its new time if another client has removed the file, or if the
+/// identity of the mount does not own it.
+fn may_be_refused(touched: FsResult<()>) -> FsResult<()> {
+    match touched {
+        Err(Errno::NOENT | Errno::ACCES | Errno::PERM) => Ok(()),
+        other => other,
     }
 }
