@@ -1,7 +1,7 @@
 """One process makes the same calls on a mount and on a local disk. Both have to answer alike.
 
-The differences that docs/use/mount.md names are the only ones allowed. A second mount has to show
-each file that is not open for writing.
+The mount may differ as docs/use/mount.md says. It may also refuse some renames and links of open or
+linked files, with EXDEV or EBUSY. A second mount has to show each file that is not being written.
 """
 import os
 from dataclasses import dataclass, field

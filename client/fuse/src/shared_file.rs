@@ -71,7 +71,8 @@ struct State {
     /// Whether all content is new since the file was opened or published, so that it may replace
     /// any other version.
     overwrites: bool,
-    /// Whether a second process has truncated it since then. Its writes may follow the publication.
+    /// Whether a process has truncated it beside another one. Its writes may follow the
+    /// publication.
     truncated_again: bool,
     /// Whether another client may create the same name meanwhile. A reservation does not prevent
     /// that: it keeps out only those that need a free name.
