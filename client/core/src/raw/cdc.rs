@@ -1,9 +1,10 @@
 //! Requests to the CDC.
 
-use eggs_cluster::{Backoff, GroupCall};
+use eggs_cluster::GroupCall;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus};
 use eggs_proto::{GroupId, MessageKind, Refusal, RequestId};
 
+use super::lock_wait::LockWait;
 use super::{QUERY_ATTEMPT, TRANSACTION_ATTEMPT};
 use crate::client::Client;
 use crate::error::ClientError;
@@ -20,7 +21,7 @@ impl Client {
         operation: CdcOperation,
     ) -> Result<T, ClientError> {
         let deadline = self.deadline();
-        let mut backoff = Backoff::new();
+        let mut lock_wait = LockWait::default();
         loop {
             let under_way = self.inner.begin_transaction(&operation);
             let id = RequestId {
@@ -39,7 +40,7 @@ impl Client {
                 places.learn_linked(&operation);
             }
             match answer {
-                Err(ClientError::Refused(Refusal::Locked)) if backoff.pause(deadline).await => {}
+                Err(ClientError::Refused(Refusal::Locked)) if lock_wait.pause(deadline).await => {}
                 decided => return expected(decided?),
             }
         }

@@ -2,6 +2,7 @@
 
 pub(crate) mod block;
 mod cdc;
+mod lock_wait;
 mod meta;
 mod registry;
 pub(crate) mod shard;

@@ -1,11 +1,12 @@
 //! Requests to a shard.
 
-use eggs_cluster::{Backoff, Deadline, GroupCall, GroupError, ReplicaChoice};
+use eggs_cluster::{Deadline, GroupCall, GroupError, ReplicaChoice};
 use eggs_proto::shard::{
     ChangeRequest, FilePlace, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 
+use super::lock_wait::LockWait;
 use super::subject::subject;
 use super::{AUDIT_ATTEMPT, CHANGE_ATTEMPT, QUERY_ATTEMPT};
 use crate::ReadFrom;
@@ -111,10 +112,10 @@ impl Inner {
         call: &GroupCall,
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
-        let mut backoff = Backoff::new();
+        let mut lock_wait = LockWait::default();
         loop {
             match self.cluster.call_group(call, deadline).await {
-                Err(GroupError::Refused(Refusal::Locked)) if backoff.pause(deadline).await => {}
+                Err(GroupError::Refused(Refusal::Locked)) if lock_wait.pause(deadline).await => {}
                 decided => return Ok(decided?),
             }
         }
@@ -136,7 +137,7 @@ impl Inner {
         change: ShardChange,
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
-        let mut backoff = Backoff::new();
+        let mut lock_wait = LockWait::default();
         loop {
             // The shard remembers `Locked` like any reply. So the next attempt needs a new id.
             let under_way = self.begin_change(&change);
@@ -159,7 +160,7 @@ impl Inner {
                 places.learn_written(reply);
             }
             match answer {
-                Err(ClientError::Refused(Refusal::Locked)) if backoff.pause(deadline).await => {}
+                Err(ClientError::Refused(Refusal::Locked)) if lock_wait.pause(deadline).await => {}
                 decided => return decided,
             }
         }

@@ -111,7 +111,7 @@ impl Cluster {
             lose_one_in: AtomicU64::new(0),
             changes: AtomicU64::new(0),
             asked: Mutex::default(),
-            hang: AtomicBool::new(false),
+            delay: Mutex::default(),
         });
         let mut cluster = Self {
             world,

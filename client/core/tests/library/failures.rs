@@ -160,13 +160,13 @@ async fn nothing_waits_longer_than_the_time_out() {
     let timeout = Duration::from_secs(2);
     let client = cluster.client_with(|config| config.timeout = timeout).await;
     let linked = put(&client, InodeId::ROOT, "f", &noise(100_000, 1)).await;
-    cluster.world.hang.store(true, Ordering::Relaxed);
+    *cluster.world.delay.lock() = Duration::from_secs(60);
     let began = Instant::now();
     let error = client.lookup(InodeId::ROOT, &name("f")).await.unwrap_err();
     assert!(matches!(error, ClientError::Deadline { .. }), "{error}");
     assert!(error.is_retryable() && error.errno() == eggs_proto::errno::ETIMEDOUT);
     assert!(began.elapsed() < timeout * 2, "{:?}", began.elapsed());
-    cluster.world.hang.store(false, Ordering::Relaxed);
+    *cluster.world.delay.lock() = Duration::ZERO;
     let reader = client.open(linked.inode).await.unwrap();
     for domain in 0..16 {
         cluster.kill(ProcessRole::Blocks, domain).await;

@@ -132,7 +132,9 @@ async fn waiting_for_a_locked_name_ends_with_the_time_out() {
     let client = cluster.client().await;
     put(&client, ROOT, "x", b"content").await;
     lock(&cluster, ROOT, SOURCE, TransactionId(1000));
-    let patient = client.with_timeout(Duration::from_secs(2));
+    // With slow answers, the deadline would nearly always come during an attempt.
+    *cluster.world.delay.lock() = Duration::from_millis(200);
+    let patient = client.with_timeout(Duration::from_secs(6));
     let locked = ClientError::Refused(Refusal::Locked);
     let began = Instant::now();
     let x = name("x");
@@ -147,7 +149,7 @@ async fn waiting_for_a_locked_name_ends_with_the_time_out() {
     assert_eq!(resolve.unwrap_err(), locked);
     assert_eq!(unlink.unwrap_err(), locked);
     let waited = began.elapsed();
-    assert!(waited >= Duration::from_millis(1500), "{waited:?}");
+    assert!(waited >= Duration::from_millis(4500), "{waited:?}");
     // After an abort, the name is unchanged, and waiting readers get it.
     let waiting = tokio::spawn({
         let client = client.clone();

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -31,8 +31,8 @@ pub struct World {
     pub changes: AtomicU64,
     /// Names of all queries and changes that shards received.
     pub asked: Mutex<Vec<String>>,
-    /// If true, shard processes do not answer.
-    pub hang: AtomicBool,
+    /// Shard processes answer after this time.
+    pub delay: Mutex<Duration>,
 }
 
 #[derive(Clone)]
@@ -71,8 +71,9 @@ impl Node {
         call: ShardCall,
     ) -> CallResult<eggs_proto::shard::ShardReply> {
         let world = &self.world;
-        if world.hang.load(Ordering::Relaxed) {
-            tokio::time::sleep(Duration::from_secs(60)).await;
+        let delay = *world.delay.lock();
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
         let leader = world.leader.load(Ordering::SeqCst);
         let anybody = matches!(call.request, ShardRequest::QueryAny(_));

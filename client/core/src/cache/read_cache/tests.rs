@@ -164,7 +164,8 @@ async fn a_full_disk_is_left_alone_and_what_is_there_is_read_again_later() {
     let dir = tempfile::tempdir().unwrap();
     let options = Some(c"size=4m");
     if mount("none", dir.path(), "tmpfs", MountFlags::empty(), options).is_err() {
-        return; // mounting needs root
+        eprintln!("skipped: mounting needs root");
+        return;
     }
     let _mounted = Mounted(dir.path());
     let cache = open(dir.path(), 16 * MIB);
