@@ -1,9 +1,12 @@
 //! Runs a cluster, from the first check to the end of the last process.
 
+use std::cell::RefCell;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
+use eggs_proto::{AttributeChange, InodeId};
+use rustix::process::{getegid, geteuid};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::args::StartArgs;
@@ -16,11 +19,11 @@ use crate::ports::FreePorts;
 use crate::progress::StartProgress;
 use crate::roster::{self, ProcessRoster};
 use crate::running_cluster::RunningCluster;
+use crate::start_watch::{StartStage, StartWatch};
 use crate::supervisor::{ProcessSupervisor, RestartPolicy};
 use crate::{control, files, lock, mounts, orphans, preflight, ready, secrets};
 
 const TICK: Duration = Duration::from_millis(100);
-const START_PATIENCE: Duration = Duration::from_secs(180);
 
 /// Starts the cluster, and supervises it until a signal ends it.
 pub async fn run(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
@@ -32,7 +35,11 @@ pub async fn run(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
         );
     };
     let (shape, registry) = manifest::open(&layout.manifest(), args)?;
-    let progress = StartProgress::new(layout.progress());
+    let progress = if args.detached {
+        StartProgress::Detached(layout.progress())
+    } else {
+        StartProgress::Shown(RefCell::default(), layout.progress())
+    };
     progress.say("looking for what an earlier start left behind");
     orphans::end(layout).await?;
     control::finish(layout)?;
@@ -45,6 +52,11 @@ pub async fn run(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
     progress.finish();
     let result = match outcome {
         Ok(RegistryServes::Yes) => {
+            if matches!(registry, RegistryState::New)
+                && let Err(error) = give_root_to_user(layout, &current).await
+            {
+                eprintln!("eggsrun: {error:#}; make a directory with `eggscli mkdir /NAME`");
+            }
             manifest::founded(&layout.manifest())?;
             supervisor.amend(ProcessSpec::note_founded);
             announce(layout, &current);
@@ -156,37 +168,57 @@ async fn bring_up(
     current: &RunningCluster,
     progress: &StartProgress,
 ) -> Result<RegistryServes> {
-    let deadline = tokio::time::sleep(START_PATIENCE);
-    tokio::pin!(deadline);
+    let watch = RefCell::new(StartWatch::new(Instant::now()));
     let mut tick = tokio::time::interval(TICK);
-    let serving = ready::wait(layout, current.registry.clone(), shape, |line| {
-        progress.say(line)
+    let serving = ready::wait(layout, current.registry.clone(), shape, |stage| {
+        watch.borrow_mut().note(stage, Instant::now());
     });
     tokio::pin!(serving);
     let mut cluster_serves = false;
     loop {
         tokio::select! {
-            () = &mut serving, if !cluster_serves => {
+            missing_disks = &mut serving, if !cluster_serves => {
+                if missing_disks > 0 {
+                    eprintln!("eggsrun: {missing_disks} disks are missing; `eggscli status` says which");
+                }
                 cluster_serves = true;
                 supervisor.release_mount();
-                progress.say("waiting for the mount");
+                watch.borrow_mut().note(StartStage::Mount, Instant::now());
             }
             _ = tick.tick() => {
                 supervisor.tick()?;
                 if let Some(why) = supervisor.hopeless() {
                     bail!("the cluster does not start: {why}");
                 }
+                let (watch, now) = (watch.borrow(), Instant::now());
+                progress.say(&watch.describe(now));
+                if let Some(stall) = watch.stall(now) {
+                    bail!("{stall}: the logs in {} may tell why", layout.logs().display());
+                }
             }
-            () = &mut deadline => bail!(
-                "the cluster did not start in {} s: the logs in {} may tell why",
-                START_PATIENCE.as_secs(),
-                layout.logs().display(),
-            ),
         }
         if cluster_serves && mount_serves(layout, current) {
             return Ok(RegistryServes::Yes);
         }
     }
+}
+
+/// The root directory of a new cluster belongs to root, so another user could not write to it.
+async fn give_root_to_user(layout: &ClusterLayout, current: &RunningCluster) -> Result<()> {
+    if geteuid().is_root() {
+        return Ok(());
+    }
+    let change = AttributeChange {
+        uid: Some(geteuid().as_raw()),
+        gid: Some(getegid().as_raw()),
+        ..AttributeChange::default()
+    };
+    let registry = current.registry.clone();
+    let client = ready::connect_within(layout, registry, Duration::from_secs(30)).await?;
+    let changed = client.set_attributes(InodeId::ROOT, change).await;
+    changed
+        .map(drop)
+        .context("give the root directory to this user")
 }
 
 fn mount_serves(layout: &ClusterLayout, current: &RunningCluster) -> bool {

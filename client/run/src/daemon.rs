@@ -34,7 +34,7 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
         .stderr(log)
         .spawn()
         .context("start the supervisor")?;
-    let line = progress::status_line();
+    let mut line = progress::StatusLine::new();
     loop {
         if ready.exists() {
             drop(line);
@@ -57,7 +57,7 @@ pub async fn start(layout: &ClusterLayout) -> Result<()> {
             }
         }
         if let Ok(text) = fs::read_to_string(layout.progress()) {
-            line.set_message(text);
+            line.set(&text);
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }

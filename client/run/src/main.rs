@@ -21,6 +21,7 @@ mod ready;
 mod roster;
 mod running_cluster;
 mod secrets;
+mod start_watch;
 mod status;
 mod supervisor;
 

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use rustix::mount::{UnmountFlags, unmount};
 
@@ -36,10 +37,20 @@ fn unescape(text: &str) -> String {
 pub fn detach(path: &Path) {
     if is_mounted(path)
         && let Err(error) = unmount(path, UnmountFlags::DETACH)
+        && !detach_as_user(path)
     {
         let path = path.display();
         eprintln!("eggsrun: cannot unmount {path}: {error}: try 'fusermount3 -u -z {path}'");
     }
+}
+
+/// A user other than root can unmount only through this program. Returns true if it succeeds.
+fn detach_as_user(path: &Path) -> bool {
+    let ended = Command::new("fusermount3")
+        .args(["-u", "-z"])
+        .arg(path)
+        .output();
+    ended.is_ok_and(|ended| ended.status.success())
 }
 
 #[cfg(test)]

@@ -2,8 +2,11 @@
 //!
 //! The ports are below the range for outgoing connections. So a restarted process finds its port
 //! free.
+//!
+//! A port is free between its choice and the start of its process, and while that process is dead.
+//! So `eggsrun` claims it by binding the UDP port of the same number, which other clusters respect.
 
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
 use anyhow::{Result, anyhow, bail};
 
@@ -25,8 +28,15 @@ fn is_free(port: u16) -> bool {
     TcpListener::bind(loopback(port)).is_ok()
 }
 
+/// Claims a port until this process ends. Returns false if it is claimed already.
+fn claim(port: u16) -> bool {
+    UdpSocket::bind(loopback(port))
+        .map(std::mem::forget)
+        .is_ok()
+}
+
 impl FreePorts {
-    /// Starts at a random port, so that clusters that start together choose different ones.
+    /// Starts at a random port.
     pub fn new() -> Result<Self> {
         let random = getrandom::u32().map_err(|error| anyhow!("ask for randomness: {error}"))?;
         let next = FIRST + (random % u32::from(LAST - FIRST)) as u16;
@@ -60,7 +70,8 @@ impl FreePorts {
         for _ in FIRST..LAST {
             let port = self.next;
             self.next = if port + 1 < LAST { port + 1 } else { FIRST };
-            if !self.given.contains(&port) && is_free(port) {
+            // The claim comes first. The test of a port would disturb a process that binds it.
+            if !self.given.contains(&port) && claim(port) && is_free(port) {
                 self.given.push(port);
                 return Ok(loopback(port));
             }
@@ -87,5 +98,13 @@ mod tests {
         assert!(ports.exactly(first.port(), "--http-port").is_err());
         assert_ne!(ports.any().unwrap(), first);
         assert_ne!(ports.preferably(first.port()).unwrap(), first);
+    }
+
+    #[test]
+    fn another_cluster_does_not_get_a_port_whose_process_is_not_running() {
+        let chosen = FreePorts::new().unwrap().any().unwrap();
+        let mut other = FreePorts::new().unwrap();
+        other.next = chosen.port();
+        assert_ne!(other.any().unwrap(), chosen);
     }
 }

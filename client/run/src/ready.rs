@@ -1,4 +1,4 @@
-//! Waits until the cluster serves, and shows what is missing.
+//! Waits until the cluster serves, and reports what is missing.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -7,15 +7,19 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use eggs_client::{Client, ClientConfig};
 use eggs_proto::shard::{ShardQuery, Usage};
-use eggs_proto::{ServiceState, ShardId};
+use eggs_proto::{ClusterMap, GroupId, ServiceState, ShardId};
 use eggs_rpc::{Credentials, PeerRole};
 use futures::{StreamExt, stream};
 
+use crate::start_watch::{ServingParts, StartStage};
 use crate::{layout::ClusterLayout, manifest::ClusterShape};
 
 const PROBE: Duration = Duration::from_millis(1500);
 const PAUSE: Duration = Duration::from_millis(50);
-const SHARDS_AT_ONCE: usize = 64;
+/// Each query wakes its shard, which costs a busy machine time that its elections need.
+const SHARDS_AT_ONCE: usize = 8;
+/// Timeout of the requests of a start. A busy machine takes seconds to answer.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for missing disks after the metadata serves. A lost disk does not return by itself.
 const DISK_PATIENCE: Duration = Duration::from_secs(20);
 
@@ -24,95 +28,106 @@ const PASSING: [&str; 3] = ["GROUP_WITHOUT_LEADER", "GROUP_QUORUM_AT_RISK", "NOD
 
 /// Connects a client with a short timeout.
 pub async fn connect(layout: &ClusterLayout, registry: Vec<SocketAddr>) -> Result<Client> {
+    connect_within(layout, registry, PROBE).await
+}
+
+/// Connects a client whose requests have this timeout.
+pub async fn connect_within(
+    layout: &ClusterLayout,
+    registry: Vec<SocketAddr>,
+    timeout: Duration,
+) -> Result<Client> {
     let credentials = Credentials::from_file(&layout.client_secret(), PeerRole::Client)
         .context("read the client secret")?;
     let mut config = ClientConfig::new(registry, credentials, "eggsrun");
-    config.timeout = PROBE;
-    config.connect_timeout = PROBE;
+    config.timeout = timeout;
+    config.connect_timeout = timeout;
     Client::connect(config).await.context("reach the registry")
 }
 
-/// Returns when all shards, the CDC and all available disks serve.
+/// Waits until all shards, the CDC and all available disks serve. Returns how many disks do not.
 pub async fn wait(
     layout: &ClusterLayout,
     registry: Vec<SocketAddr>,
     shape: ClusterShape,
-    tell: impl Fn(&str),
-) {
-    let begin = Instant::now();
-    let say = |what: &str| {
-        tell(&format!(
-            "{:4.1} s  waiting for {what}",
-            begin.elapsed().as_secs_f32()
-        ))
-    };
+    report: impl Fn(StartStage),
+) -> usize {
     let client = loop {
-        say("the registry to elect a leader");
-        match connect(layout, registry.clone()).await {
+        match connect_within(layout, registry.clone(), START_TIMEOUT).await {
             Ok(client) => break client,
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
     };
     let mut pending: BTreeSet<ShardId> = ShardId::all().collect();
-    let (mut cdc_serves, mut metadata_since) = (false, None);
+    let disks_expected = (shape.hdd_per_domain + shape.flash_per_domain) * shape.failure_domains;
+    let mut parts = ServingParts {
+        shards: 0,
+        cdc: false,
+        disks: 0,
+        disks_expected: disks_expected as usize,
+    };
+    let mut metadata_since = None;
     loop {
-        let disks = (shape.hdd_per_domain + shape.flash_per_domain) * shape.failure_domains;
-        let disks = disks as usize;
-        let settled = settled_disks(&client).await;
-        pending = still_pending(&client, pending).await;
-        cdc_serves = cdc_serves || client.cdc_status().await.is_ok();
-        let metadata_serves = pending.is_empty() && cdc_serves;
-        if metadata_serves {
-            let since = *metadata_since.get_or_insert_with(Instant::now);
-            if settled < disks && since.elapsed() > DISK_PATIENCE {
-                let missing = disks - settled;
-                tell(&format!(
-                    "starts without {missing} of {disks} disks: `eggscli status` says which"
-                ));
-                return;
-            }
+        let round = Instant::now();
+        if client.refresh_map().await.is_ok() {
+            parts.disks = settled_disks(&client.map());
         }
-        if metadata_serves && settled >= disks {
-            match client.health().await {
-                Ok(health) => match health.findings.iter().find(|f| PASSING.contains(&&*f.code)) {
-                    None => return,
-                    Some(finding) => say(&format!("this to pass: {}", finding.what)),
-                },
-                Err(_) => say("the registry to tell the cluster's health"),
-            }
-            tokio::time::sleep(PAUSE).await;
-            continue;
+        let map = client.map();
+        // Only groups that have reported a leader are asked.
+        let is_led = |group: GroupId| {
+            let info = map.groups.get(usize::from(group.0));
+            info.is_some_and(|info| info.leader.is_some())
+        };
+        parts.cdc = parts.cdc || (is_led(GroupId::CDC) && client.cdc_status().await.is_ok());
+        let mut led: Vec<ShardId> = pending.iter().copied().collect();
+        led.retain(|shard| is_led(GroupId::of_shard(*shard)));
+        let mut answers = stream::iter(led)
+            .map(|shard| query_shard(&client, shard))
+            .buffer_unordered(SHARDS_AT_ONCE);
+        while let Some(answer) = answers.next().await {
+            parts.shards += usize::from(answer.is_some_and(|shard| pending.remove(&shard)));
+            report(StartStage::Servers(parts));
         }
-        say(&format!(
-            "leaders: {} of 256 shards, the coordinator {}; disks: {settled} of {disks}",
-            256 - pending.len(),
-            if cdc_serves { "serves" } else { "does not yet" },
-        ));
-        tokio::time::sleep(PAUSE).await;
+
+        let metadata_serves = pending.is_empty() && parts.cdc;
+        let missing_disks = parts.disks_expected.saturating_sub(parts.disks);
+        if metadata_serves && missing_disks == 0 {
+            match passing_finding(&client).await {
+                Some(finding) => report(StartStage::Health(finding)),
+                None => return 0,
+            }
+        } else if metadata_serves
+            && metadata_since.get_or_insert_with(Instant::now).elapsed() > DISK_PATIENCE
+        {
+            return missing_disks;
+        } else {
+            report(StartStage::Servers(parts));
+        }
+        // A slow machine is asked less often.
+        tokio::time::sleep((round.elapsed() / 2).clamp(PAUSE, PROBE)).await;
     }
+}
+
+/// Returns the shard if it answers a query.
+async fn query_shard(client: &Client, shard: ShardId) -> Option<ShardId> {
+    let answer = client.shard_query::<Usage>(shard, ShardQuery::Usage).await;
+    answer.is_ok().then_some(shard)
+}
+
+/// Describes what the cluster's health still reports of the start.
+async fn passing_finding(client: &Client) -> Option<String> {
+    let Ok(health) = client.health().await else {
+        return Some("the registry does not report the cluster's health".to_owned());
+    };
+    let mut findings = health.findings.into_iter();
+    let finding = findings.find(|finding| PASSING.contains(&&*finding.code));
+    finding.map(|finding| finding.what)
 }
 
 /// Number of disks that serve, or that a person or the registry has disabled.
-async fn settled_disks(client: &Client) -> usize {
-    if client.refresh_map().await.is_err() {
-        return 0;
-    }
-    client
-        .map()
-        .services
-        .iter()
+fn settled_disks(map: &ClusterMap) -> usize {
+    let disks = map.services.iter();
+    disks
         .filter(|info| info.state != ServiceState::Stale)
         .count()
-}
-
-async fn still_pending(client: &Client, shards: BTreeSet<ShardId>) -> BTreeSet<ShardId> {
-    stream::iter(shards)
-        .map(|shard| async move {
-            let answer = client.shard_query::<Usage>(shard, ShardQuery::Usage).await;
-            answer.is_err().then_some(shard)
-        })
-        .buffer_unordered(SHARDS_AT_ONCE)
-        .filter_map(|failed| async move { failed })
-        .collect()
-        .await
 }

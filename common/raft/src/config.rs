@@ -68,8 +68,8 @@ impl Timing {
         Duration::from_millis(self.election_ms_max * 4 / 5)
     }
 
-    /// A peer that does not respond for this long counts as dead. The time is long, because an
-    /// overloaded machine can stall a live process.
+    /// A peer that does not respond for this long counts as dead. The failure detector waits longer
+    /// for a peer whose recent answers were slow.
     pub(crate) fn peer_silence(self) -> Duration {
         Duration::from_millis(self.election_ms_max * 2)
     }
@@ -78,6 +78,12 @@ impl Timing {
     /// if the leader's process is alive.
     pub(crate) fn group_silence(self) -> Duration {
         Duration::from_millis(self.election_ms_max * 5)
+    }
+
+    /// How long a group may campaign before the next one gets its turn: the old leader's lease, an
+    /// election timeout, and time for the votes.
+    pub(crate) fn campaign_turn(self) -> Duration {
+        Duration::from_millis(self.election_ms_max * 3)
     }
 
     /// A restarted replica neither votes nor campaigns for this long, because it has forgotten the

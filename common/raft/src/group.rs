@@ -329,6 +329,16 @@ impl Group {
         self.leader() == Some(self.replica.node)
     }
 
+    /// A value that changes whenever the state may have changed without a command of this leader:
+    /// in another term, or by a restore. `None` unless this replica leads and serves.
+    pub fn leader_epoch(&self) -> Option<(u64, u64)> {
+        let metrics = self.replica.raft.data_metrics();
+        let term = metrics.borrow_watched().last_applied?.leader_id.term;
+        let restoring = &self.replica.restoring;
+        let restores = restoring.begun();
+        (self.is_leader() && !restoring.is_under_way()).then_some((term, restores))
+    }
+
     /// The current status of this replica.
     pub fn status(&self) -> GroupStatus {
         let change_context = self.replica.change_context();

@@ -103,6 +103,11 @@ impl PeerLink {
         answer
     }
 
+    /// Records that the peer has answered a probe, although other requests may take too long.
+    pub(crate) fn note_answer(&self) {
+        self.reachability.heard();
+    }
+
     fn gone(&self) -> TransportError {
         TransportError::Unreachable(self.peer, "the link has stopped".into())
     }

@@ -134,7 +134,10 @@ impl NodeBuilder {
         let period = Duration::from_millis(self.config.timing.heartbeat_ms);
         let heartbeats = tokio::spawn(quiesce::run_heartbeats(Arc::downgrade(&shared), period));
         let probes = tokio::spawn(quiesce::run_probes(Arc::downgrade(&shared)));
-        let election_timers = tokio::spawn(quiesce::run_election_timers(Arc::downgrade(&shared)));
+        let election_timers = tokio::spawn(quiesce::run_election_timers(
+            Arc::downgrade(&shared),
+            self.config.timing,
+        ));
         Ok(Arc::new(Node {
             shared,
             tasks: [

@@ -1,15 +1,19 @@
-//! Switches each replica's election timer on or off, as its [`ElectionPolicy`] says. Wakes quiesced
-//! groups when a member returns.
+//! Switches each replica's election timer on or off, as its [`ElectionPolicy`] and the
+//! [`CampaignWindow`] say. Wakes quiesced groups when a member returns.
 
 use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::time::Duration;
 
-use eggs_proto::NodeId;
+use eggs_proto::{GroupId, NodeId};
+use tokio::time::Instant;
 
+use super::campaign_window::CampaignWindow;
 use super::election_policy::ElectionPolicy;
 use super::failure_detector::PeerStatus;
+use super::peer_monitor::CampaignProspect;
 use super::quiesce_state::WakeResult;
+use crate::Timing;
 use crate::group::Group;
 use crate::node::NodeInner;
 
@@ -21,14 +25,14 @@ const ROUND_AS_SUCCESSOR: Duration = Duration::from_millis(25);
 const CAMPAIGN_AGAIN: Duration = Duration::from_millis(75);
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>) {
+pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
     let mut known = BTreeMap::new();
+    let mut window = CampaignWindow::new(timing.campaign_turn());
     loop {
         let Some(node) = node.upgrade() else {
             return;
         };
         let changes = changes(&node, &mut known);
-        let mut round = ROUND;
         for group in &node.groups {
             if !changes.restarted.is_empty()
                 && group
@@ -40,10 +44,8 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
             if changes.returned && group.is_leader() {
                 wake(group).await;
             }
-            if adjust_timer(&node, group).await == ElectionPolicy::Campaign {
-                round = ROUND_AS_SUCCESSOR;
-            }
         }
+        let round = adjust_timers(&node, &mut window).await;
         let monitor = std::sync::Arc::clone(&node.monitor);
         drop(node);
         tokio::select! {
@@ -100,24 +102,57 @@ async fn wake(group: &Group) {
     }
 }
 
-async fn adjust_timer(node: &NodeInner, group: &Group) -> ElectionPolicy {
-    let replica = &group.replica;
-    let election_policy = node.monitor.election_policy(replica.view());
-    let timer = match election_policy {
-        ElectionPolicy::Stay | ElectionPolicy::Defer => false,
-        ElectionPolicy::Campaign | ElectionPolicy::RunTimer => true,
-    };
-    replica.raft.runtime_config().tick(timer);
-    let lease = Duration::from_millis(node.monitor.timing.election_ms_max);
-    if election_policy == ElectionPolicy::Campaign
-        && replica.may_campaign()
-        && replica
-            .quiesce_state
-            .may_campaign_again(lease, CAMPAIGN_AGAIN)
-    {
-        // Consensus ignores this while the dead leader's lease is valid. An error means that the
-        // group has stopped.
-        let _ = replica.raft.trigger().elect(true).await;
+/// Lets the groups campaign that lack a leader and have a turn. Returns the time until the next
+/// check.
+async fn adjust_timers(node: &NodeInner, window: &mut CampaignWindow) -> Duration {
+    let mut candidates = Vec::new();
+    for group in &node.groups {
+        let replica = &group.replica;
+        let policy = node.monitor.election_policy(replica.view());
+        let prospect = match policy {
+            ElectionPolicy::Campaign | ElectionPolicy::RunTimer if replica.may_campaign() => {
+                node.monitor.campaign_prospect(replica.view())
+            }
+            ElectionPolicy::Campaign
+            | ElectionPolicy::RunTimer
+            | ElectionPolicy::Stay
+            | ElectionPolicy::Defer => CampaignProspect::Hopeless,
+        };
+        match prospect {
+            CampaignProspect::Hopeless => replica.raft.runtime_config().tick(false),
+            CampaignProspect::Preferred | CampaignProspect::Eligible => {
+                candidates.push((prospect, group, policy));
+            }
+        }
     }
-    election_policy
+    candidates.sort_by_key(|(prospect, ..)| *prospect);
+    let leaderless: Vec<GroupId> = candidates.iter().map(|(_, group, _)| group.id()).collect();
+    if let Some(at_once) = window.update(&leaderless, Instant::now())
+        && at_once < leaderless.len()
+    {
+        let groups = leaderless.len();
+        tracing::info!(
+            groups,
+            at_once,
+            "elections fail; fewer groups campaign at once"
+        );
+    }
+
+    let lease = Duration::from_millis(node.monitor.timing.election_ms_max);
+    let mut round = ROUND;
+    for (_, group, policy) in candidates {
+        let (replica, has_turn) = (&group.replica, window.has_turn(group.id()));
+        replica.raft.runtime_config().tick(has_turn);
+        if has_turn && policy == ElectionPolicy::Campaign {
+            round = ROUND_AS_SUCCESSOR;
+            // A new campaign discards the answers to the last one. So it waits until they are due.
+            let again = CAMPAIGN_AGAIN.max(node.monitor.detector().quickest_round_trip() * 2);
+            if replica.quiesce_state.may_campaign_again(lease, again) {
+                // Consensus ignores this while the dead leader's lease is valid. An error means
+                // that the group has stopped.
+                let _ = replica.raft.trigger().elect(true).await;
+            }
+        }
+    }
+    round
 }

@@ -1,5 +1,9 @@
 //! Failure detector: tells which peers are alive, based on answered probes.
 //!
+//! A live peer on an overloaded machine answers late. Suspecting it would start elections, which
+//! add to the load. So the tolerated silence follows the peer's recent round trips, as the
+//! [retransmission timeout of TCP](https://www.rfc-editor.org/rfc/rfc6298) does.
+//!
 //! **Invariant:** a peer is suspected only after two failed connections in a row, or after a
 //! silence during which this process itself was running.
 
@@ -14,6 +18,11 @@ use super::waking_clock::WakingClock;
 /// A peer is suspected after this many failed connections in a row. A single failure may be the end
 /// of an old connection.
 const FAILURES_MAX: u32 = 2;
+
+/// A peer may be silent for so many of its slowest recent round trips.
+const SILENT_ROUND_TRIPS: u32 = 4;
+/// The tolerated silence grows to at most this multiple.
+pub(super) const BACKOFF_MAX: u32 = 8;
 
 /// Status of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,6 +52,8 @@ struct PeerRecord {
     incarnation: Option<u64>,
     /// Send time of the last answered probe. Initially, the time when monitoring began.
     heard: Duration,
+    /// The slowest recent round trip of a probe. Each answer lowers it by a sixteenth.
+    round_trip: Duration,
     failures: u32,
     failing_since: Duration,
 }
@@ -82,6 +93,7 @@ impl Detector {
             let peer = before.remove(&id).unwrap_or(PeerRecord {
                 incarnation: None,
                 heard: now,
+                round_trip: Duration::ZERO,
                 failures: 0,
                 failing_since: now,
             });
@@ -95,7 +107,9 @@ impl Detector {
 
     /// The peer has answered the probe that was sent at `asked`.
     pub(crate) fn answered(&mut self, peer: NodeId, asked: Duration, incarnation: u64) {
+        let round_trip = self.now().saturating_sub(asked);
         if let Some(peer) = self.peers.get_mut(&peer) {
+            peer.round_trip = round_trip.max(peer.round_trip * 15 / 16);
             peer.incarnation = Some(incarnation);
             peer.heard = peer.heard.max(asked);
             peer.failures = 0;
@@ -120,6 +134,23 @@ impl Detector {
         Some(self.now().saturating_sub(peer.heard))
     }
 
+    /// The factor by which the timeouts for a peer have grown, from 1 to [`BACKOFF_MAX`].
+    pub(crate) fn backoff(&self, peer: NodeId) -> f64 {
+        let silence = self.peers.get(&peer).map(|peer| self.silence_of(peer));
+        silence.map_or(1.0, |silence| silence.div_duration_f64(self.silence))
+    }
+
+    /// The recent round trip of the peer that answers soonest.
+    pub(crate) fn quickest_round_trip(&self) -> Duration {
+        let answering = self.peers.values().filter(|peer| peer.failures == 0);
+        let round_trips = answering.map(|peer| peer.round_trip);
+        round_trips.min().unwrap_or_default()
+    }
+
+    fn silence_of(&self, peer: &PeerRecord) -> Duration {
+        (peer.round_trip * SILENT_ROUND_TRIPS).clamp(self.silence, self.silence * BACKOFF_MAX)
+    }
+
     pub(crate) fn status(&self, peer: NodeId) -> PeerStatus {
         let Some(peer) = self.peers.get(&peer) else {
             return PeerStatus::Unknown;
@@ -129,8 +160,9 @@ impl Detector {
             let since = self.now().saturating_sub(peer.failing_since);
             return PeerStatus::Suspect { since };
         }
-        if silent > self.silence {
-            let since = silent.saturating_sub(self.silence);
+        let silence = self.silence_of(peer);
+        if silent > silence {
+            let since = silent.saturating_sub(silence);
             return PeerStatus::Suspect { since };
         }
         match peer.incarnation {
@@ -176,12 +208,29 @@ mod tests {
         pass(&mut detector, begin, 600);
         let since = 100 * MS;
         assert_eq!(detector.status(PEER), PeerStatus::Suspect { since });
-        // A late answer to an old probe does not prove that the peer is alive now.
+        // An answer that took longer than any backoff does not prove that the peer is alive now.
+        pass(&mut detector, begin, 5000);
         detector.answered(PEER, 50 * MS, 7);
         assert!(!detector.status(PEER).is_alive());
-        detector.answered(PEER, 550 * MS, 8);
+        detector.answered(PEER, 4950 * MS, 8);
         let status = detector.status(PEER);
         assert_eq!(status, PeerStatus::Alive { incarnation: 8 });
+    }
+
+    #[test]
+    fn slow_answers_lengthen_the_tolerated_silence_and_quick_ones_restore_it() {
+        let (mut detector, begin) = watching();
+        pass(&mut detector, begin, 400);
+        detector.answered(PEER, Duration::ZERO, 7);
+        pass(&mut detector, begin, 1600);
+        assert!(detector.status(PEER).is_alive());
+        pass(&mut detector, begin, 1700);
+        assert!(!detector.status(PEER).is_alive());
+        for _ in 0..20 {
+            detector.answered(PEER, detector.now(), 7);
+        }
+        pass(&mut detector, begin, 2300);
+        assert!(!detector.status(PEER).is_alive());
     }
 
     #[test]

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use eggs_proto::{GroupId, NodeId};
 use openraft::async_runtime::WatchReceiver;
 
+use super::failure_detector::BACKOFF_MAX;
 use super::peer_monitor::{PROBE_PERIOD, PeerMonitor};
 use crate::TransportError;
 use crate::group::Group;
@@ -26,11 +27,12 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         let Some(node) = node.upgrade() else {
             return;
         };
+        let members = (round % CLAIM_EVERY == 0).then(|| members(&node));
         let peers: Vec<NodeId> = {
             let mut detector = node.monitor.detector();
             detector.look(tokio::time::Instant::now());
-            if round % CLAIM_EVERY == 0 {
-                detector.watch(members(&node).into_iter());
+            if let Some(members) = members {
+                detector.watch(members.into_iter());
             }
             detector.watched().collect()
         };
@@ -88,7 +90,8 @@ async fn exchange(
     let request = PeerRequest::Probe(ProbeRequest { quiesced }).encode();
     // The probe has its own frame, so that slow requests of groups do not delay it.
     let body = wire::encode_requests(peer, [(PROBE_GROUP, &request)].into_iter());
-    let timeout = monitor.timing.peer_silence();
+    // Late answers count, too: they tell the detector to wait longer.
+    let timeout = monitor.timing.peer_silence() * BACKOFF_MAX;
     let sent = monitor
         .transport
         .send(peer, body, Bytes::new(), timeout)
@@ -128,6 +131,7 @@ fn take(
     node.monitor
         .detector()
         .answered(peer, asked, answer.incarnation);
+    node.peer_links.link(peer).note_answer();
     for (group, term) in claims {
         if answer.disputed.contains(group)
             && let Some(group) = node.find(GroupId(*group))

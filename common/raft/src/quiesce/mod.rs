@@ -21,6 +21,7 @@
 //! depose the leader.
 
 mod agree;
+mod campaign_window;
 mod election_policy;
 mod election_timer;
 mod failure_detector;

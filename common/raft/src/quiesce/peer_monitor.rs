@@ -43,6 +43,17 @@ pub(crate) struct ReplicaView<'a> {
     pub(crate) quiesce_state: &'a QuiesceState,
 }
 
+/// Whether a replica without a leader can win an election. The best prospect comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum CampaignProspect {
+    /// It is the member that should lead, if it is alive.
+    Preferred,
+    /// It votes, and another member should lead.
+    Eligible,
+    /// It does not vote, or so many voters seem dead that the others are no quorum.
+    Hopeless,
+}
+
 impl PeerMonitor {
     pub(crate) fn new(node: NodeId, transport: Arc<dyn Transport>, timing: Timing) -> Arc<Self> {
         let silence = timing.peer_silence();
@@ -57,6 +68,8 @@ impl PeerMonitor {
         })
     }
 
+    /// Locks the failure detector. Do not borrow the metrics of a group while holding it: other
+    /// threads lock it while they have borrowed them, and the two would deadlock.
     pub(crate) fn detector(&self) -> MutexGuard<'_, Detector> {
         self.detector.lock()
     }
@@ -71,9 +84,10 @@ impl PeerMonitor {
         self.detector().heard(peer)
     }
 
-    fn timeout(&self) -> LeaderTimeouts {
+    fn timeout(&self, leader: NodeId) -> LeaderTimeouts {
+        let backoff = self.detector().backoff(leader);
         LeaderTimeouts {
-            group: self.timing.group_silence(),
+            group: self.timing.group_silence().mul_f64(backoff),
             successor: Duration::from_millis(self.timing.election_ms_min),
         }
     }
@@ -104,7 +118,34 @@ impl PeerMonitor {
             heard,
             successor,
         };
-        following.election_policy(self.timeout())
+        following.election_policy(self.timeout(leader))
+    }
+
+    /// Whether a replica without a leader can win an election.
+    pub(crate) fn campaign_prospect(&self, of: ReplicaView<'_>) -> CampaignProspect {
+        let (effective, committed) = {
+            let metrics = of.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let committed = Arc::clone(&metrics.committed_membership_config);
+            (Arc::clone(&metrics.membership_config), committed)
+        };
+        // Consensus lets the voters of both memberships campaign. The votes of the newer one count.
+        let voters = effective.voter_ids().chain(committed.voter_ids());
+        let voters: BTreeSet<NodeId> = voters.filter_map(NodeId::from_u64).collect();
+        let detector = self.detector();
+        let is_suspect = |id: &&u64| {
+            let status = NodeId::from_u64(**id).map(|peer| detector.status(peer));
+            matches!(status, Some(PeerStatus::Suspect { .. }))
+        };
+        let mut configs = effective.membership().get_joint_config().iter();
+        let has_quorum = configs.all(|ids| ids.iter().filter(is_suspect).count() * 2 < ids.len());
+        if !voters.contains(&self.node) || !has_quorum {
+            CampaignProspect::Hopeless
+        } else if crate::group::members::preferred(of.group, &voters) == Some(self.node) {
+            CampaignProspect::Preferred
+        } else {
+            CampaignProspect::Eligible
+        }
     }
 
     /// Whether this process is the preferred leader among the live members.

@@ -82,7 +82,7 @@ impl TreeReporter {
     pub async fn run(self, stop: CancellationToken) {
         let this = &self;
         let (mut schedule, mut sequence) = (ReportSchedule::default(), 0);
-        let began = Instant::now();
+        let (began, mut epochs) = (Instant::now(), BTreeMap::new());
         loop {
             let changed = &self.peers.router.service.changed;
             let idle = schedule.wait(began.elapsed());
@@ -92,7 +92,15 @@ impl TreeReporter {
                 () = changed.notify.notified() => continue, // perhaps it is due sooner
                 () = tokio::time::sleep(wait) => {}
             }
-            let due = schedule.due(changed.take(), self.led(), began.elapsed());
+            // A restore, or another leader, has left work that no change here has announced.
+            let before = std::mem::replace(&mut epochs, self.epochs());
+            let led: BTreeSet<ShardId> = epochs.keys().copied().collect();
+            let mut changed = changed.take();
+            changed.extend(
+                led.iter()
+                    .filter(|shard| before.get(shard) != epochs.get(shard)),
+            );
+            let due = schedule.due(changed, led, began.elapsed());
             let numbered = due.into_iter().map(|shard| {
                 sequence += ROUND_MAX as u64 * 4; // more ids than a round needs
                 (shard, sequence)
@@ -107,11 +115,11 @@ impl TreeReporter {
         }
     }
 
-    /// The shards that this server leads.
-    fn led(&self) -> BTreeSet<ShardId> {
+    /// The shards that this server leads, each with its [`eggs_raft::Group::leader_epoch`].
+    fn epochs(&self) -> BTreeMap<ShardId, (u64, u64)> {
         let groups = self.peers.node.groups();
-        let led = groups.filter(|group| group.is_leader());
-        led.filter_map(|group| group.id().shard()).collect()
+        let led = groups.filter_map(|group| Some((group.id().shard()?, group.leader_epoch()?)));
+        led.collect()
     }
 
     async fn round(&self, shard: ShardId, first: u64) -> RoundResult {
