@@ -14,10 +14,14 @@ CLIENT='eggscli.1 eggsfuse.8 eggss3.8'
 
 for page in $SERVER $CLIENT; do
     if ! [ -x "$programs/${page%.*}" ]; then
-        echo "build.sh: $programs/${page%.*} is missing: run \`make build\`, or name the directory with the programs: BIN=..." >&2
+        echo "build.sh: $programs/${page%.*} is missing: run \`make dist\`, or name the directory with the programs: PACKED=..." >&2
         exit 1
     fi
 done
+if ldd "$programs/eggsshard" | grep -q librocksdb; then
+    echo "build.sh: $programs/eggsshard needs a RocksDB that only this machine has: pack the programs of \`make dist\`" >&2
+    exit 1
+fi
 VERSION=${VERSION:-$("$programs/eggscli" --version | cut -d' ' -f2)}
 export VERSION
 

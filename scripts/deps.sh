@@ -1,11 +1,13 @@
 #!/bin/sh
-# Installs what is missing: 'build' for compiling and running, 'test' for the tests on top, 'kmod' for the kernel client,
-# 'smp' for its test with two processors, 'deb' for Debian packages and their tests, 'python' for the Python package,
-# 'applications' for `make applications`.
-# Debian packages by name; cargo-nextest through cargo.
+# deps.sh PART...: installs what these parts need and this machine lacks: Debian packages by name, and programs through cargo.
+# A user other than root needs sudo, and only if a Debian package is missing.
 set -eu
 
+# Debian leaves these out of the PATH of other users than root.
+PATH=$PATH:/usr/sbin:/sbin
 missing=
+crates=
+components=
 # need COMMAND-OR-FILE PACKAGE: asks for the package unless the command or file is there.
 need() {
     case $1 in
@@ -18,6 +20,11 @@ need() {
     esac
 }
 
+# need_crate COMMAND VERSION: asks for the crate of that name unless the command is there.
+need_crate() {
+    command -v "$1" >/dev/null 2>&1 || crates="$crates $1@$2"
+}
+
 for part in "$@"; do
     case $part in
     build)
@@ -28,23 +35,34 @@ for part in "$@"; do
         need fusermount3 fuse3
         ;;
     test)
-        need chromium chromium
         need rsync rsync
         need setfattr attr
         need git git
         need tar tar
         need dash dash
+        need python3 python3
+        need openssl openssl
+        need curl curl
+        need /bin/kill procps
+        for tool in fmt clippy; do
+            cargo "$tool" --version >/dev/null 2>&1 || components="$components $tool"
+        done
+        need_crate cargo-nextest 0.9.143
+        ;;
+    cluster-test)
+        need chromium chromium
         need nft nftables
         need ip iproute2
         need nsenter util-linux
-        need python3 python3
         need /usr/lib/python3/dist-packages/numpy python3-numpy
         need /usr/lib/python3/dist-packages/h5py python3-h5py
         need /usr/lib/python3/dist-packages/boto3 python3-boto3
         need rclone rclone
-        need openssl openssl
-        need curl curl
         need promtool prometheus
+        need_crate pjdfstest 0.2.2
+        ;;
+    fuzz)
+        need_crate cargo-fuzz 0.13.2
         ;;
     # The kernel client and its guest.
     kmod)
@@ -60,7 +78,7 @@ for part in "$@"; do
         need python3 python3
         need /usr/include/libelf.h libelf-dev
         need /usr/include/openssl/ssl.h libssl-dev
-        need '/lib/modules/*/build' linux-headers-amd64
+        need '/lib/modules/*/build' "linux-headers-$(dpkg --print-architecture)"
         need '/usr/src/linux-source-*.tar.xz' linux-source
         ;;
     # Its guest with two processors.
@@ -109,31 +127,34 @@ for part in "$@"; do
     esac
 done
 
-if [ -n "$missing" ]; then
-    if [ "$(id -u)" != 0 ]; then
-        echo "missing packages; install them with: sudo apt-get install$missing" >&2
-        exit 1
-    fi
-    echo "installing$missing"
-    apt-get update -q >/dev/null
-    # shellcheck disable=SC2086 # a list of words
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends $missing >/dev/null
-    # The tests start their own Prometheus.
-    case "$missing " in
-    *' prometheus '*) [ ! -d /run/systemd/system ] || systemctl disable -q --now prometheus ;;
-    esac
-fi
-
 if ! command -v cargo >/dev/null 2>&1; then
     echo "cargo is missing: install Rust 1.95 or newer (rustup.rs)" >&2
     exit 1
 fi
-for part in "$@"; do
-    [ "$part" = test ] || continue
-    for tool in cargo-nextest cargo-fuzz pjdfstest; do
-        if ! command -v "$tool" >/dev/null 2>&1; then
-            echo "installing $tool"
-            cargo install --locked "$tool"
-        fi
-    done
+
+if [ -n "$missing" ]; then
+    sudo=
+    [ "$(id -u)" = 0 ] || sudo=sudo
+    if ! command -v apt-get >/dev/null || ! command -v "${sudo:-env}" >/dev/null; then
+        echo "these Debian packages are missing; install them or their equivalents as root:$missing" >&2
+        exit 1
+    fi
+    echo "installing${sudo:+ with sudo}:$missing"
+    $sudo apt-get update -q >/dev/null
+    # shellcheck disable=SC2086 # a list of words
+    $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends $missing >/dev/null
+    # The tests start their own Prometheus.
+    case "$missing " in
+    *' prometheus '*) [ ! -d /run/systemd/system ] || $sudo systemctl disable -q --now prometheus ;;
+    esac
+fi
+
+for tool in $components; do
+    rustup component add "$(echo "$tool" | sed s/^fmt/rustfmt/)"
+done
+
+for crate in $crates; do
+    echo "compiling $crate, once"
+    # These programs mostly start others, so they need no optimization.
+    env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --debug --locked "$crate"
 done

@@ -1,26 +1,25 @@
 #!/bin/sh
-# dist.sh [--train]: programs as they are installed, compiled with a profile of a cluster at work (ADR 38),
-# in $CARGO_TARGET_DIR/dist/bin. 'make build limits' comes first: its RocksDB is linked, because compiling that twice more would take
-# twenty minutes. The profile is kept as long as compiler and dependencies are the same; --train takes a new one.
+# dist.sh [--train]: programs as they are installed, in $CARGO_TARGET_DIR/dist/bin. They have jemalloc and a static RocksDB, and are
+# compiled with a profile of a cluster at work (ADR 38). The profile is kept as long as compiler and dependencies are the same;
+# --train takes a new one.
 set -eu
 
 cd "$(dirname "$0")/.."
 : "${CARGO_TARGET_DIR:=$PWD/target}"
 export CARGO_TARGET_DIR
 host=$(rustc -vV | sed -n 's/^host: //p')
-programs="--locked --workspace --bins"
+# Benchmarks run the example `limits` to learn what the machine can do at best.
+programs="--locked --workspace --bins --example limits --features eggs-meta-server/jemalloc,eggs-registry-server/jemalloc"
 profiles=$CARGO_TARGET_DIR/profile
 known=$( (rustc -vV && cat Cargo.lock) | sha256sum | cut -c1-16)
 
-# The directory of the archive that the quick build uses.
-# shellcheck disable=SC2086 # a list of words
-rocksdb=$(cargo build --release $programs --message-format=json 2>/dev/null |
-    sed -n 's/.*"build-script-executed".*librocksdb-sys.*"out_dir":"\([^"]*\)".*/\1/p')
+# Both builds below link one archive of RocksDB.
+rocksdb=$(ROCKSDB_COMPILE=1 cargo build --release --locked -p librocksdb-sys --target-dir "$CARGO_TARGET_DIR/rocksdb" \
+    --message-format=json-render-diagnostics | sed -n 's/.*"build-script-executed".*librocksdb-sys.*"out_dir":"\([^"]*\)".*/\1/p')
 if [ ! -e "$rocksdb/librocksdb.a" ]; then
-    echo "dist.sh: no librocksdb.a in '$rocksdb': run 'make build' first" >&2
+    echo "dist.sh: RocksDB was not compiled: see the messages above" >&2
     exit 1
 fi
-# From here on nothing may be built in the directory of the quick build: with these it would compile RocksDB again the next time.
 export ROCKSDB_LIB_DIR="$rocksdb" ROCKSDB_STATIC=1
 
 # compile DIR FLAG: with --target the flag is not for build scripts and macros.
@@ -29,19 +28,27 @@ compile() {
     RUSTFLAGS="${RUSTFLAGS:-} $2" cargo build --profile dist --target "$host" --target-dir "$CARGO_TARGET_DIR/$1" $programs
 }
 
-# What benchmarks measure the limits of the machine with; a build with other features, so it stays the quick one.
-limits=$CARGO_TARGET_DIR/release/examples/limits
+# Prints the path of an llvm-profdata that reads the counters of this compiler: that of rustup, of Debian, or of conda-forge.
+find_profdata() {
+    llvm=$(rustc -vV | sed -n 's/^LLVM version: \([0-9]*\).*/\1/p')
+    tools=$CARGO_TARGET_DIR/llvm-tools-$llvm
+    command -v "$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata" || command -v "llvm-profdata-$llvm" ||
+        command -v "$tools/bin/llvm-profdata" || {
+        micromamba create -q -y -p "$tools" --override-channels -c conda-forge "llvm-tools=$llvm" >&2 && echo "$tools/bin/llvm-profdata"
+    } || { rustup component add llvm-tools >&2 && echo "$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata"; }
+}
 
 # What a cluster does most: a little of everything, then metadata with many at once.
 train() {
-    merge=$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata
-    [ -x "$merge" ] || rustup component add llvm-tools
+    if ! merge=$(find_profdata); then
+        echo "dist.sh: llvm-profdata of LLVM $(rustc -vV | sed -n 's/^LLVM version: //p') is missing: install it, rustup or micromamba" >&2
+        exit 1
+    fi
     compile train "-Cprofile-generate=$profiles/unused"
     counts=$(mktemp -d)
     trap 'rm -rf "$counts"' EXIT
     trap 'exit 1' INT TERM
     built=$CARGO_TARGET_DIR/train/$host/dist
-    install -D -m 755 "$limits" "$built/examples/limits"
     echo "training with two small benchmarks, three minutes"
     export LLVM_PROFILE_FILE="$counts/%p-%m.profraw"
     "$built/eggsbench" --seconds 4 --megabytes 300 >"$counts/log"
@@ -71,5 +78,5 @@ mkdir -p "$bin/examples"
 for program in shard cdc blocks shuckle gc cli fuse s3 run tests bench; do
     install -m 755 "$built/eggs$program" "$bin"
 done
-install -m 755 "$limits" "$bin/examples"
+install -m 755 "$built/examples/limits" "$bin/examples"
 echo "programs are in $bin"

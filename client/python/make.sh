@@ -1,6 +1,6 @@
 #!/bin/sh
-# `make python-wheel` and `make python-test`. CARGO_TARGET_DIR has what is built; EGGSFS_PROGRAMS the programs of
-# the test cluster, which ends with the tests.
+# make.sh wheel|install [ARGUMENT OF MATURIN]...: builds the wheel; `install` puts it into the environment of the tests.
+# CARGO_TARGET_DIR gets everything.
 set -eu
 cd "$(dirname "$0")"
 
@@ -23,27 +23,25 @@ wheel() {
     environment "$tools" maturin==1.16.0
     rm -rf "$wheels"
     # One wheel for all versions of Python from 3.11 on.
-    "$tools/bin/maturin" build --quiet --release --locked --out "$wheels" "$@"
+    "$tools/bin/maturin" build --quiet --locked --out "$wheels" "$@"
     ls "$wheels"/*.whl
 }
 
 case $1 in
 wheel)
     shift
-    wheel "$@"
+    wheel --release "$@"
     ;;
-test | install)
-    verb=$1
+install)
     shift
-    wheel
+    wheels=$CARGO_TARGET_DIR/test-wheels
+    wheel "$@"
     tests=$CARGO_TARGET_DIR/python-tests
     environment "$tests" -r tests/requirements.txt
     "$tests/bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$wheels"/*.whl
-    [ "$verb" = test ] || exit 0
-    exec "$tests/bin/python" -P -m pytest -q -p no:cacheprovider "$@"
     ;;
 *)
-    echo "usage: make.sh wheel|install|test" >&2
+    echo "usage: make.sh wheel|install" >&2
     exit 2
     ;;
 esac

@@ -1,7 +1,7 @@
 //! One cluster, started by `eggsrun` in a temporary directory.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,12 +18,13 @@ use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::cleanup_guard::CleanupGuard;
+use crate::ports::claim_ports;
 use crate::programs::{ProgramOutput, program_dir, run};
 use crate::small_disk::SmallDisk;
 use crate::{get_json, until};
 
 /// Longest run of any command, with room for a loaded machine.
-const COMMAND: Duration = Duration::from_secs(480);
+const COMMAND: Duration = Duration::from_secs(900);
 
 /// Options of a test cluster.
 #[derive(Clone, Copy, Debug, Default)]
@@ -38,6 +39,16 @@ pub struct ClusterOptions<'a> {
     pub check_seconds: Option<u32>,
     /// Connections that the servers encrypt. `None` means those of `EGGS_ENCRYPTION`.
     pub encryption: Option<Encryption>,
+}
+
+impl ClusterOptions<'_> {
+    /// One replica and five failure domains, for tests that need no failover. It starts faster.
+    pub fn small() -> Self {
+        Self {
+            args: &["--meta-replicas=1", "--failure-domains=5"],
+            ..Self::default()
+        }
+    }
 }
 
 /// A running cluster. Its processes, mounts and files go when this value is dropped, or when this
@@ -62,12 +73,23 @@ impl TestCluster {
 
     /// Like [`start`](Self::start), with the programs of another directory.
     pub fn start_in(programs: PathBuf, options: ClusterOptions<'_>) -> Result<Self> {
+        let cluster = Self::new_in(programs, options)?;
+        cluster.start_again()?;
+        Ok(cluster)
+    }
+
+    /// Prepares a cluster that is not started yet.
+    pub fn new(options: ClusterOptions<'_>) -> Result<Self> {
+        Self::new_in(program_dir()?, options)
+    }
+
+    fn new_in(programs: PathBuf, options: ClusterOptions<'_>) -> Result<Self> {
         let home = tempfile::Builder::new()
             .prefix("eggs-test-")
             .tempdir()
             .context("make a directory")?;
         let cleanup = CleanupGuard::of_cluster(&programs, home.path())?;
-        let (registry_port, http_port) = (free_port()?, free_port()?);
+        let (registry_port, http_port) = (claim_ports(), claim_ports());
         let args = options.args.iter().map(|arg| (*arg).to_string()).collect();
         if let Some(data) = options.data {
             let place = home.path().join("cluster");
@@ -79,7 +101,7 @@ impl TestCluster {
             .iter()
             .map(|(name, mib)| SmallDisk::mount(home.path().join("cluster/data").join(name), *mib))
             .collect::<Result<_>>()?;
-        let cluster = Self {
+        Ok(Self {
             _cleanup: cleanup,
             home,
             small_disks,
@@ -89,9 +111,7 @@ impl TestCluster {
             args,
             check_seconds: options.check_seconds,
             encryption: options.encryption,
-        };
-        cluster.start_again()?;
-        Ok(cluster)
+        })
     }
 
     /// The command that starts the same cluster again, in the foreground.
@@ -161,6 +181,14 @@ impl TestCluster {
     /// A client of the library.
     pub async fn client(&self) -> Result<Client> {
         self.client_at(self.registry()).await
+    }
+
+    /// A client with the cluster secret. It may send the requests of servers.
+    pub async fn server_client(&self) -> Result<Client> {
+        let secret = self.dir().join("secret/cluster");
+        let credentials = Credentials::from_file(&secret, PeerRole::Server)?;
+        let config = ClientConfig::new(vec![self.registry()], credentials, "harness");
+        Client::connect(config).await.context("connect")
     }
 
     /// A client that first asks this address for the cluster map.
@@ -408,22 +436,6 @@ impl Drop for TestCluster {
 fn is_alive(pid: Pid) -> bool {
     let path = format!("/proc/{}/stat", pid.as_raw_nonzero());
     fs::read_to_string(path).is_ok_and(|stat| !stat.contains(") Z "))
-}
-
-/// A free port, followed by free ports for the other replicas. It lies outside the range of
-/// outgoing connections.
-fn free_port() -> Result<u16> {
-    const ROOM: u16 = 8;
-    let begin = 12_000 + (std::process::id() % 9_000) as u16 * 2;
-    let mut ports = (begin..begin + 2_000).chain(12_000..begin);
-    static GIVEN: parking_lot::Mutex<Vec<u16>> = parking_lot::Mutex::new(Vec::new());
-    let mut given = GIVEN.lock();
-    let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    let is_far = |port: u16| given.iter().all(|given| port.abs_diff(*given) >= ROOM);
-    let port = ports.find(|port| is_far(*port) && (*port..*port + ROOM).all(is_free));
-    let port = port.context("no port is free")?;
-    given.push(port);
-    Ok(port)
 }
 
 /// Block files have names of 16 hexadecimal digits. Some other files do, too.

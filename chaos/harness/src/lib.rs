@@ -24,6 +24,7 @@ pub mod interpose;
 pub mod namespaces;
 pub mod nemesis;
 pub mod network;
+mod ports;
 mod program_folder;
 mod programs;
 mod random;

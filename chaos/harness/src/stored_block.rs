@@ -45,6 +45,15 @@ impl StoredBlock {
         Self::all_in(&self.path).contains(self)
     }
 
+    /// Returns true if the block begins with the beginning of a page of `content`. Parity does not.
+    pub fn begins_with_part_of(&self, content: &[u8]) -> bool {
+        let mut beginning = [0; 32];
+        let read = |file: File| file.read_exact_at(&mut beginning, self.offset);
+        let mut pages = content.chunks(PAGE_BYTES as usize);
+        File::open(&self.path).and_then(read).is_ok()
+            && pages.any(|page| page.starts_with(&beginning))
+    }
+
     /// Flips a bit of its first page.
     pub fn rot(&self) -> Result<()> {
         let (at, mut byte) = (self.offset + 2345, [0]);

@@ -4,9 +4,9 @@
 set -euo pipefail
 tools=$2
 if [ "$1" = install ]; then
-    [ -x "$tools/bin/s5cmd" ] || micromamba create -q -y -p "$tools" -c conda-forge awscli s5cmd=2.3.0 seaweedfs=4.18
+    [ -x "$tools/bin/s5cmd" ] || micromamba create -q -y -p "$tools" -c conda-forge awscli pip s5cmd=2.3.0
     # DuckDB itself would fetch the extension from its own server.
-    [ -d "$tools/duckdb" ] || python3 -m pip install -q --target "$tools/duckdb" duckdb==1.5.5 duckdb-extension-httpfs==1.5.5
+    [ -d "$tools/duckdb" ] || "$tools/bin/python" -m pip install -q --target "$tools/duckdb" duckdb==1.5.5 duckdb-extension-httpfs==1.5.5
     [ -x "$tools/bin/s3s-e2e" ] ||
         (cd / && env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 cargo install -q --debug --locked --root "$tools" s3s-e2e@0.14.1)
     exit
@@ -37,7 +37,7 @@ s5cmd ls --all-versions 's3://s5cmd/*' | grep large
 echo "ok: s5cmd"
 
 mkdir "$EGGS_MOUNT/duck"
-PYTHONPATH=$tools/duckdb python3 - "$(find "$tools/duckdb" -name httpfs.duckdb_extension)" <<'PYTHON'
+PYTHONPATH=$tools/duckdb "$tools/bin/python" - "$(find "$tools/duckdb" -name httpfs.duckdb_extension)" <<'PYTHON'
 import os, sys
 import duckdb
 duckdb.sql(f"LOAD '{sys.argv[1]}'")

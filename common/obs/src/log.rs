@@ -5,7 +5,9 @@ use std::io::IsTerminal;
 use std::panic::PanicHookInfo;
 use std::str::FromStr;
 
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::traced_format::TracedFormat;
 
@@ -53,22 +55,27 @@ impl fmt::Display for LogFormat {
 }
 
 /// Starts logging, and logs panics as ERROR. The filter comes from `EGGS_LOG`, else from
-/// `RUST_LOG`, else it is `info`. Further calls have no effect.
+/// `RUST_LOG`, else it is `info`. It is a list of [`Targets`], such as `info,eggs_raft=debug`.
+/// Further calls have no effect.
 pub fn init(program: &str, format: LogFormat) {
     let (filter, complaint) = filter();
     let is_terminal = std::io::stderr().is_terminal();
     let builder = tracing_subscriber::fmt()
-        .with_env_filter(filter)
+        .with_max_level(LevelFilter::TRACE)
         .with_writer(std::io::stderr)
         .with_ansi(is_terminal);
     let started = match format {
         LogFormat::Text => builder
             .map_event_format(|format| TracedFormat(format.with_ansi(is_terminal)))
+            .finish()
+            .with(filter)
             .try_init(),
         LogFormat::Json => builder
             .json()
             .flatten_event(true)
             .map_event_format(TracedFormat)
+            .finish()
+            .with(filter)
             .try_init(),
     };
     if started.is_err() {
@@ -82,18 +89,19 @@ pub fn init(program: &str, format: LogFormat) {
     tracing::info!(program, version, pid, "starting");
 }
 
-fn filter() -> (EnvFilter, Option<String>) {
+fn filter() -> (Targets, Option<String>) {
+    let default = DEFAULT_FILTER.parse().expect("the default filter is valid");
     let wanted = ["EGGS_LOG", "RUST_LOG"]
         .into_iter()
         .find_map(|name| Some((name, std::env::var(name).ok().filter(|v| !v.is_empty())?)));
     let Some((name, wanted)) = wanted else {
-        return (EnvFilter::new(DEFAULT_FILTER), None);
+        return (default, None);
     };
-    match EnvFilter::try_new(&wanted) {
+    match wanted.parse() {
         Ok(filter) => (filter, None),
         Err(error) => {
             let complaint = format!("{name}={wanted}: {error}");
-            (EnvFilter::new(DEFAULT_FILTER), Some(complaint))
+            (default, Some(complaint))
         }
     }
 }

@@ -12,6 +12,7 @@ const _: () = assert!(!eggs_raft::BUGS);
 
 /// RocksDB allocates with jemalloc, too. The system's malloc takes a fifth of the CPU time of a
 /// change.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -356,3 +356,26 @@ fn all_metadata_is_lost_and_comes_back() -> Result<()> {
     backup(&cluster, shown)?;
     Ok(())
 }
+
+/// A directory reports its total a second after a change. So the backup has it still pending, and
+/// no later change reminds the restored shard of it.
+#[test]
+fn restore_sends_the_totals_that_were_pending_in_the_backup() -> Result<()> {
+    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let backups = cluster.scratch()?.join("backup");
+    let shown = backups.to_str().context("a path that is text")?;
+    fs::create_dir(cluster.mount().join("dir"))?;
+    backup(&cluster, shown)?; // the next one is quicker
+    fs::write(cluster.mount().join("dir/file"), "7 bytes")?;
+    backup(&cluster, shown)?;
+    lose_all_metadata(&cluster)?;
+    cluster.start_with(&["--found-anew"])?;
+    // Leaders look for pending totals within five seconds after their election, too.
+    std::thread::sleep(Duration::from_secs(6));
+    meta(&cluster, &["restore", shown])?.ok()?;
+    eventually(Duration::from_secs(60), || {
+        let du = json(cluster.cli(&["du", "/", "--json"])?)?;
+        ensure!(du["current"]["bytes"] == 7, "{du}");
+        Ok(())
+    })
+}

@@ -65,6 +65,10 @@ impl Drop for ContainedMount {
 
 #[test]
 fn killed_writers_leave_nothing_but_their_standard_output() -> Result<()> {
+    if !rustix::process::getuid().is_root() {
+        eprintln!("skipped: namespaces need root");
+        return Ok(());
+    }
     let cluster = TestCluster::start(ClusterOptions::default())?;
     fs::write(
         cluster.mount().join("first"),
@@ -98,6 +102,10 @@ fn killed_writers_leave_nothing_but_their_standard_output() -> Result<()> {
 /// the file.
 #[test]
 fn other_clients_see_a_file_when_its_writer_has_ended() -> Result<()> {
+    if !rustix::process::getuid().is_root() {
+        eprintln!("skipped: namespaces need root");
+        return Ok(());
+    }
     let cluster = TestCluster::start(ClusterOptions::default())?;
     fs::write(
         cluster.mount().join("first"),

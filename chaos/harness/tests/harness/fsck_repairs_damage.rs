@@ -9,17 +9,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use eggs_client::{Client, ClientConfig};
+use eggs_client::Client;
 use eggs_harness::{ClusterOptions, ProgramOutput, SeededContent, TestCluster, until};
 use eggs_proto::audit::{Finding, FindingCode, RepairStep, ShardRepair};
-use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     ChangeRequest, DetachDirectory, LockDentry, LockPurpose, ReleaseAction, ReleaseDentry,
     ReportTrees, ShardChange, ShardQuery,
 };
 use eggs_proto::tree::{TreeReport, TreeTotals};
-use eggs_proto::{InodeId, InodeKind, Name, ShardId, Time, TransactionId};
-use eggs_rpc::Credentials;
+use eggs_proto::{AttributeChange, InodeId, InodeKind, Name, ShardId, Time, TransactionId};
 use serde_json::Value;
 
 /// A transaction that does not exist.
@@ -54,10 +52,7 @@ struct Vandal {
 
 impl Vandal {
     async fn new(cluster: &TestCluster) -> Result<Self> {
-        let secret = cluster.dir().join("secret/cluster");
-        let credentials = Credentials::from_file(&secret, PeerRole::Server)?;
-        let config = ClientConfig::new(vec![cluster.registry()], credentials, "vandal");
-        let client = Client::connect(config).await.context("connect")?;
+        let client = cluster.server_client().await?;
         let home = client.lookup(ROOT, &name("home")).await?.inode;
         Ok(Self { client, home })
     }
@@ -141,6 +136,16 @@ impl Vandal {
         self.lose("nameless").await?;
         self.lose("lost").await?;
         self.lock("locked").await
+    }
+
+    /// `/lost+found` is root's, and another user may run this test.
+    async fn own_lost_and_found(&self) -> Result<()> {
+        let dir = self.client.lookup(ROOT, &name("lost+found")).await?.inode;
+        let change = AttributeChange {
+            uid: Some(rustix::process::geteuid().as_raw()),
+            ..AttributeChange::default()
+        };
+        Ok(self.client.set_attributes(dir, change).await.map(drop)?)
     }
 
     /// A name of a directory that does not exist: what a person has to decide about.
@@ -304,6 +309,7 @@ fn what_spans_shards_is_found_and_mended() -> Result<()> {
     ensure!(code == Some(0), "{code:?}");
     let (code, clean) = report(&cluster, &[])?;
     ensure!(code == Some(0) && clean["clean"] == true, "{clean:#}");
+    runtime.block_on(vandal.own_lost_and_found())?;
     check_files(&home, &cluster, &lost)?;
     wait_for_totals(&cluster, FILES.len() as u64)?;
     let below: TreeTotals = runtime.block_on(async {

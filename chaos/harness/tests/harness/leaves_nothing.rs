@@ -6,34 +6,41 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use eggs_harness::{program_dir, until};
+use eggs_harness::{ClusterOptions, TestCluster, program_dir, until};
 
 const BOUND: Duration = Duration::from_secs(120);
+/// Set for a second process of this test, which owns the cluster.
+const OWNER: &str = "EGGS_TEST_OWNER";
 
 #[test]
 fn a_cluster_with_a_mount_goes_with_its_killed_owner() -> Result<()> {
-    // Other parts need programs that only `make bench` builds.
-    let bench = ["--seconds", "600", "meta", "--parts", "idle"];
-    killed("eggsbench", &bench, is_mounted_below)
+    if std::env::var_os(OWNER).is_some() {
+        let _cluster = TestCluster::start(ClusterOptions::default())?;
+        std::thread::sleep(BOUND); // until it is killed
+        return Ok(());
+    }
+    let mut owner = Command::new(std::env::current_exe()?);
+    owner.arg("a_cluster_with_a_mount_goes").env(OWNER, "1");
+    killed(&mut owner, is_mounted_below)
 }
 
 #[test]
 fn a_cluster_in_the_dress_of_a_nemesis_goes_with_its_killed_owner() -> Result<()> {
     let chaos = ["run", "--workload", "registers", "--nemesis", "none"];
     let all_run = |dir: &Path| users(dir) > 25;
-    killed("eggstests", &chaos, all_run)
+    let mut owner = Command::new(program_dir()?.join("eggstests"));
+    killed(owner.args(chaos), all_run)
 }
 
-fn killed(program: &str, args: &[&str], runs: impl Fn(&Path) -> bool) -> Result<()> {
+fn killed(owner: &mut Command, runs: impl Fn(&Path) -> bool) -> Result<()> {
     let home = tempfile::tempdir()?;
-    let mut owner = Command::new(program_dir()?.join(program))
-        .args(args)
+    let mut owner = owner
         .env("TMPDIR", home.path())
         .current_dir(home.path())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
         .spawn()
-        .with_context(|| format!("start {program}"))?;
+        .context("start the owner")?;
     let running = until("a cluster", BOUND, || runs(home.path()));
     owner.kill().context("kill the owner")?;
     owner.wait().context("wait for the owner")?;

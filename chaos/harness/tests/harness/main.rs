@@ -1,15 +1,15 @@
-//! Clusters of real processes, and the shape of the workspace. Each test has its own cluster;
-//! nextest runs each in a process of its own.
+//! Clusters of real processes. Each test has its own cluster; nextest runs each in a process of its
+//! own. `make test` runs those that `docs/use/semantics.md` names, `make test-all` all of them.
 
 mod applications;
 mod background_work;
 mod backup;
+mod busy_machine;
 mod by_hand;
 mod chaos;
 mod contained_mount;
 mod dashboard;
 mod disks_move;
-mod documentation;
 mod fsck_is_clean;
 mod fsck_repairs_damage;
 mod full_metadata_disk;
@@ -17,17 +17,19 @@ mod heals_itself;
 mod heals_silent_disk;
 mod identities;
 mod large;
-mod layout;
 mod leases;
 mod leaves_nothing;
 mod monitoring;
 mod mount_model;
+mod names;
+mod old_versions;
 mod posix_suite;
 mod quotas;
 mod rebuilds_itself;
 mod reference_pages;
 mod refuses_bad_input;
 mod refuses_bad_requests;
+mod replica_differs;
 mod run_commands;
 mod space_comes_back;
 mod state_rots;
@@ -41,5 +43,6 @@ mod tenants;
 mod tour;
 mod traces;
 mod two_mounts;
+mod unanswered_requests;
 mod upgrade;
 mod uploads;

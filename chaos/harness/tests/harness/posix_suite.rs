@@ -14,6 +14,10 @@ const CONFIG: &str = concat!(
 
 #[test]
 fn the_posix_suite_passes() -> Result<()> {
+    if !rustix::process::getuid().is_root() {
+        eprintln!("skipped: the suite acts as other users, which needs root");
+        return Ok(());
+    }
     let cluster = TestCluster::start(ClusterOptions {
         args: &["--edit"],
         ..ClusterOptions::default()

@@ -2,10 +2,13 @@
 //! blocks disappear; so do those of files that were never finished.
 
 use std::fs;
+use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use eggs_harness::interpose::{Interposer, ProcessFaults};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster, until};
+use eggs_proto::TRANSIENT_MS;
 
 const BOUND: Duration = Duration::from_secs(240);
 
@@ -83,4 +86,42 @@ fn a_writer_killed_by_a_signal_leaves_nothing() -> Result<()> {
         cluster.block_files().is_ok_and(|files| files.is_empty())
     })?;
     Ok(())
+}
+
+#[test]
+fn a_file_whose_host_has_died_is_removed_after_ten_minutes() -> Result<()> {
+    let runtime = tokio::runtime::Runtime::new()?;
+    let interposer = Interposer::start(runtime.handle())?;
+    let cluster = TestCluster::start_in(interposer.programs(), ClusterOptions::small())?;
+    cluster.operate("mkdir /narrow")?;
+    cluster.operate("policy set /narrow extent 20M=3+2")?;
+    let mut file = fs::File::create(cluster.mount().join("narrow/unfinished"))?;
+    file.write_all(&vec![7; 50 << 20])?;
+    until("the file has blocks", BOUND, || {
+        cluster.blocks().is_ok_and(|blocks| !blocks.is_empty())
+    })?;
+    cluster.eggsrun(&["kill", "fuse0"])?.ok()?;
+    drop(file);
+    let transient_files = || cluster.operate("transient-files --json");
+    assert_ne!(transient_files()?.trim(), "[]");
+
+    let processes = cluster.process_names()?;
+    let set_clocks_ahead = |ms: u64| {
+        let faults = ProcessFaults {
+            clock_ns: ms as i64 * 1_000_000,
+            ..ProcessFaults::default()
+        };
+        let set = |process: &String| interposer.set_faults(process, faults);
+        processes.iter().try_for_each(set)
+    };
+    set_clocks_ahead(TRANSIENT_MS + 1000)?;
+    until("the file is gone", BOUND, || {
+        transient_files().is_ok_and(|files| files.trim() == "[]")
+    })?;
+    // Blocks are erased only when the certificates to write them have expired.
+    set_clocks_ahead(2 * TRANSIENT_MS)?;
+    until("its blocks are gone", BOUND, || {
+        cluster.blocks().is_ok_and(|blocks| blocks.is_empty())
+    })
+    .map(drop)
 }

@@ -1,7 +1,10 @@
 //! A small cluster of real programs, for the tests of this crate and of `client/s3`.
 
+#[path = "../../../../chaos/harness/src/ports.rs"]
+mod ports;
+
 use std::io::Write as _;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -49,7 +52,7 @@ impl SmallCluster {
             .process_group(0) // outlives what ends the test
             .spawn()
             .expect("start a shell");
-        let port = free_ports();
+        let port = ports::claim_ports();
         let cluster = Self {
             home,
             programs,
@@ -123,13 +126,4 @@ fn programs() -> PathBuf {
     let dir = test.ancestors().find(|dir| dir.join("eggsrun").is_file());
     let dir = dir.expect("eggsrun is not built: run `make build` first, or set EGGS_PROGRAMS");
     dir.to_owned()
-}
-
-/// The first of two ports that are free now, outside of the range of outgoing connections.
-fn free_ports() -> u16 {
-    let is_free = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-    let begin = 12_000 + (std::process::id() % 9_000) as u16 * 2;
-    let mut ports = (begin..32_000).chain(12_000..begin);
-    let port = ports.find(|port| is_free(*port) && is_free(*port + 1));
-    port.expect("find a free port")
 }

@@ -82,7 +82,10 @@ fn one_seed() {
     if let Some(log) = &task.log {
         let file = std::fs::File::create(log).unwrap();
         let logger = tracing_subscriber::fmt().with_writer(file).with_ansi(false);
-        logger.with_env_filter("debug").without_time().init();
+        logger
+            .with_max_level(tracing::Level::DEBUG)
+            .without_time()
+            .init();
     }
     plant(task.bug);
     let runtime = tokio::runtime::Builder::new_current_thread()

@@ -6,6 +6,7 @@ use std::process::ExitCode;
 const _: () = assert!(!eggs_raft::BUGS);
 
 /// Malloc took a fifth of a change's CPU time before; RocksDB's C++ allocates with it, too.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

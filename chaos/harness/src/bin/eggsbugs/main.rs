@@ -15,10 +15,6 @@ use std::process::ExitCode;
 
 use clap::Parser;
 
-/// The same allocator as in the servers.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 /// Plants deliberate bugs in real processes, each of which must be seen.
 ///
 /// Exit codes: 0 all were seen, 1 one was not, 4 no verdict.

@@ -1,7 +1,4 @@
-//! Keeps the shape of the workspace: dependencies between crates, purity, length of files,
-//! language.
-
-mod language;
+//! Keeps the shape of the workspace: dependencies between crates, purity, length of files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use cargo_metadata::{Dependency, DependencyKind, MetadataCommand, TargetKind};
+
+use crate::root;
 
 /// What each crate of ours may depend on (`docs/design/architecture.md`); tests may use more.
 const ALLOWED: &[(&str, &[&str])] = &[
@@ -163,14 +162,19 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "eggs-harness",
+        &["eggs-proto", "eggs-rpc", "eggs-client", "eggs-object-store"],
+    ),
+    (
+        "eggs-bench",
         &[
             "eggs-proto",
             "eggs-rpc",
             "eggs-client",
             "eggs-erasure",
-            "eggs-object-store",
+            "eggs-harness",
         ],
     ),
+    ("eggs-lint", &[]),
     (
         "eggs-fuzz",
         &[
@@ -223,15 +227,9 @@ const IMPURE: &[&str] = &[
 const FILE_LINES_MAX: usize = 800;
 
 /// Folders with Rust code.
-const CODE: [&str; 8] = [
+pub const CODE: [&str; 8] = [
     "common", "meta", "blob", "registry", "gc", "client", "chaos", "packages",
 ];
-
-fn root() -> PathBuf {
-    // As it is now: a program that was built in another checkout may be the one that runs.
-    let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs this");
-    Path::new(&package).join("../..")
-}
 
 #[test]
 fn dependencies_point_one_way() -> Result<()> {
@@ -330,7 +328,7 @@ fn files_stay_small() -> Result<()> {
     Ok(())
 }
 
-fn sources(dir: &Path) -> Result<Vec<PathBuf>> {
+pub fn sources(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).with_context(|| format!("list {}", dir.display()))? {
         let path = entry?.path();

@@ -8,7 +8,8 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use super::{CODE, root, sources};
+use crate::layout::{CODE, sources};
+use crate::root;
 
 /// Types with a name of one word, in percent of all types.
 const ONE_WORD_PERCENT_MAX: usize = 30;

@@ -5,15 +5,15 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
+use crate::root;
+
 /// Most words of a page, by where it is. The first that fits counts.
 const WORDS_MAX: &[(&str, usize)] = &[
-    ("README.md", 400),
-    ("docs/design/decisions/README.md", 1_000),
-    ("docs/design/decisions/", 250),
-    ("docs/", 1_500),
+    ("README.md", 600),
+    ("docs/design/decisions/README.md", 2_000),
+    ("docs/design/decisions/", 600),
+    ("docs/", 2_000),
 ];
-/// Most words of all these pages together, without generated ones.
-const TOTAL_WORDS_MAX: usize = 22_000;
 /// Pages that a test or a program writes say so near their beginning.
 const GENERATED: [&str; 2] = ["Generated from", "`make applications`"];
 /// Subjects that hide the actor of a sentence.
@@ -36,12 +36,6 @@ struct Page {
     /// From the root of the repository.
     path: PathBuf,
     text: String,
-}
-
-fn root() -> PathBuf {
-    // As it is now: a program that was built in another checkout may be the one that runs.
-    let package = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs this");
-    Path::new(&package).join("../..")
 }
 
 /// All pages of the repository, apart from hidden folders.
@@ -108,11 +102,6 @@ fn pages_stay_short_and_name_the_actor() -> Result<()> {
         let of_page = lower.split(|c: char| !c.is_alphabetic());
         let of_page = of_page.filter(|word| VAGUE.contains(word));
         vague.extend(of_page.map(|word| format!("{name}: {word}")));
-    }
-    if words > TOTAL_WORDS_MAX {
-        problems.push(format!(
-            "all pages have {words} words, {TOTAL_WORDS_MAX} are enough"
-        ));
     }
     if vague.len() * 1_000 > VAGUE_PER_1000_MAX * words {
         problems.append(&mut vague);

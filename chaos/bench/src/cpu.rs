@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use anyhow::{Context, Result};
 use eggs_harness::TestCluster;
 
-/// Clock ticks per second of `/proc/PID/stat`; fixed by the Linux ABI on x86.
+/// Clock ticks per second of `/proc/PID/stat`; Linux fixes it on x86 and ARM.
 const TICKS: f64 = 100.0;
 
 /// CPU seconds (user and system) by process name, such as `shard0`. A process that was just killed

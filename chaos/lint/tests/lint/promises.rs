@@ -1,0 +1,47 @@
+//! Each promise of `docs/use/semantics.md` names a test on real processes. `make test` runs exactly
+//! the cluster tests that the page names.
+
+use std::fs;
+
+use anyhow::{Context, Result};
+
+use crate::root;
+
+/// Returns true for the id of a promise, such as `D1`.
+fn is_promise(id: &str) -> bool {
+    let number = id.strip_prefix(|letter: char| letter.is_ascii_uppercase());
+    number.is_some_and(|number| number.parse::<u8>().is_ok())
+}
+
+/// Returns true if the harness has this module of tests, or this `module::test`.
+fn is_cluster_test(name: &str) -> bool {
+    let (module, function) = name.split_once("::").unwrap_or((name, ""));
+    let place = root().join("chaos/harness/tests/harness").join(module);
+    let Ok(text) = fs::read_to_string(place.with_extension("rs")) else {
+        return function.is_empty() && place.join("mod.rs").is_file();
+    };
+    let opening = if function.is_empty() { "" } else { "(" };
+    text.contains(&format!("#[test]\nfn {function}{opening}"))
+}
+
+#[test]
+fn each_promise_names_a_test_on_real_processes() -> Result<()> {
+    let page = fs::read_to_string(root().join("docs/use/semantics.md"))?;
+    let (mut promises, mut problems) = (0, Vec::new());
+    for row in page.lines() {
+        let cells: Vec<&str> = row.split('|').map(str::trim).collect();
+        let Some(id) = cells.get(1).filter(|id| is_promise(id)) else {
+            continue;
+        };
+        promises += 1;
+        let tests = cells.get(3).with_context(|| format!("tests of {id}"))?;
+        for test in tests.split(", ") {
+            if !is_cluster_test(test.trim_matches('`')) {
+                problems.push(format!("{id}: {test:?} is no test in chaos/harness"));
+            }
+        }
+    }
+    assert!(promises > 30, "only {promises} promises were found");
+    assert!(problems.is_empty(), "{problems:#?}");
+    Ok(())
+}

@@ -1,0 +1,48 @@
+## Benchmarks: docs/benchmarks. They measure the programs of `make dist`; MEASURED=quick measures those of `make build`
+
+BENCH := $(MEASURED_BIN)/eggsbench $(ARGS)
+
+# eggsbench runs the example `limits` to learn what this machine can do at best.
+quick: tools
+	cargo build $(QUICK) --example limits
+
+bench: $(MEASURED) #! measures operations per second, throughput, CPU time, start and memory
+	$(BENCH)
+
+bench-meta: $(MEASURED) ## metadata in depth; META="--clients 64" for less
+	$(BENCH) meta $(META)
+
+FILES ?= 10000000
+bench-meta-large: $(MEASURED) ## the same beside a cluster with FILES=10000000 files; needs 10 GB and a quarter of an hour
+	$(BENCH) meta --clients 64 --entries 0 --files $(FILES)
+
+BASELINE ?=
+bench-data: $(MEASURED) ## content in depth; BASELINE=DIR runs the programs of another build first
+	$(if $(BASELINE),$(BASELINE)/eggsbench $(ARGS) data $(DATA))
+	$(BENCH) data $(DATA)
+
+bench-mount: $(MEASURED) ## small files and trees through the mount; with BASELINE=DIR two builds take turns
+	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
+
+bench-repair: $(MEASURED) ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
+	$(BENCH) repair
+
+bench-tenants: $(MEASURED) ## the latency of one identity while another floods the cluster
+	$(BENCH) tenants
+
+KILLS ?= 100
+bench-failover: $(MEASURED) ## the time without a leader after kill -9, hand-over, idle load and restart
+	$(BENCH) failover --kills $(KILLS)
+
+bench-doors: WHEEL = --release
+bench-doors: $(MEASURED) python-install ## library, mount, Python and S3 beside SeaweedFS; needs root and micromamba
+	@test -x $(CARGO_TARGET_DIR)/seaweedfs/bin/weed || micromamba create -q -y -p $(CARGO_TARGET_DIR)/seaweedfs -c conda-forge seaweedfs=4.18
+	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh client/python/benchmarks/doors.sh $(PYTHON) $(CARGO_TARGET_DIR)/seaweedfs/bin/weed
+
+sim-repair: deps ## simulates how long repair takes with 100 to 10,000 disks
+	cargo build $(QUICK) --example repair
+	$(BIN)/examples/repair
+
+sim-durability: deps ## compares how durable erasure schemes are
+	cargo build $(QUICK) --example durability
+	$(BIN)/examples/durability

@@ -1,0 +1,41 @@
+## Python, S3 and other programs
+
+python-wheel: ## builds the wheel of `pip install eggsfs`
+	@scripts/deps.sh python
+	@client/python/make.sh wheel $(ARGS)
+
+PYTHON := $(CARGO_TARGET_DIR)/python-tests/bin/python
+# The wheel of the tests has debug assertions, and compiles in a third of the time. Benchmarks give WHEEL=--release.
+WHEEL ?=
+python-install:
+	@scripts/deps.sh python
+	@client/python/make.sh install $(WHEEL)
+
+python-test: python-install $(if $(EGGSFS_PROGRAMS),,build) ## tests the Python package on a small cluster; ARGS=... for pytest
+	cd client/python && EGGSFS_PROGRAMS=$(or $(EGGSFS_PROGRAMS),$(BIN)) $(PYTHON) -P -m pytest -q -p no:cacheprovider $(ARGS)
+
+doors-test: tools python-install ## checks one history through library, mount, object_store, Python and S3
+	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload doors --nemesis none,kill,hunt --time $(CHAOS_SECONDS) $(ARGS)
+
+S3_TOOLS := $(CARGO_TARGET_DIR)/s3-tools
+CAN_TEST_S3 := $(and $(IS_ROOT),$(shell command -v micromamba))
+s3-tools: deps-test
+	$(if $(CAN_TEST_S3),client/s3/tests/other_clients.sh install $(S3_TOOLS))
+
+s3-test: build s3-tools ## runs aws, s5cmd, DuckDB and a public suite against eggss3; needs root and micromamba
+ifneq ($(CAN_TEST_S3),)
+	@scripts/deps.sh cluster-test
+	PATH="$(BIN):$$PATH" scripts/with-cluster.sh client/s3/tests/other_clients.sh run $(S3_TOOLS)
+else
+	@$(call skip,needs root and micromamba)
+endif
+
+TABLES := cargo test --manifest-path client/object-store/tables/Cargo.toml --target-dir $(CARGO_TARGET_DIR)/tables
+tables-test: deps-test build ## runs DataFusion, Delta Lake and Lance on the object store; needs root
+	@scripts/deps.sh tables
+	$(TABLES) --no-run
+	PATH="$(BIN):$$PATH" scripts/with-cluster.sh $(TABLES) --offline
+
+# It fails if a tool worked according to the page and does not any more.
+applications: build ## runs the tools of the field on the mount, and writes docs/use/applications.md; ARGS="--tools numpy,git"
+	python3 chaos/applications/run.py --programs $(BIN) $(ARGS)

@@ -1,0 +1,45 @@
+## The kernel client: kmod/README.md
+
+# The guest needs root, and User-mode Linux exists only for x86.
+HAS_GUEST = $(and $(IS_ROOT),$(filter x86_64,$(shell uname -m)))
+
+deps-kmod: deps
+	@scripts/deps.sh kmod
+
+KERNEL ?= $(lastword $(sort $(wildcard /lib/modules/*/build)))
+kmod: ## builds eggsfs.ko for the newest kernel with headers; KERNEL=/its/build for another one
+	@test -n "$(KERNEL)" || { echo "there are no kernel headers: apt-get install linux-headers-$$(dpkg --print-architecture)" >&2; exit 1; }
+	$(MAKE) -C kmod KDIR=$(KERNEL)
+
+kmod-codec: ## tests its codec in user space, with sanitizers
+	$(MAKE) -C kmod codec-test
+
+UML_DEBUG ?= $(EGGSFS_CACHE)/uml-debug
+kmod-guest: $(if $(HAS_GUEST),deps-kmod)
+	$(if $(HAS_GUEST),kmod/tests/uml.sh $(UML_DEBUG) debug)
+
+PARTS ?=
+kmod-test: build kmod-guest kmod-codec ## runs it in User-mode Linux with KASAN, lockdep and kmemleak; PARTS='names files' for some
+ifneq ($(HAS_GUEST),)
+	$(MAKE) kmod
+	kmod/tests/bugs.sh $(UML_DEBUG)
+	UML=$(UML_DEBUG) LEAKS=1 PARTS='$(PARTS)' kmod/test.sh
+else
+	@$(call skip,needs root and x86-64)
+endif
+
+SMP ?= $(EGGSFS_CACHE)/smp
+kmod-smp: deps-kmod build ## runs parts of that test in QEMU, with two processors
+	scripts/deps.sh smp
+	kmod/tests/uml.sh $(SMP) smp
+	UML=$(SMP) PARTS='$(or $(PARTS),smp names files)' kmod/test.sh
+
+UML ?= $(EGGSFS_CACHE)/uml
+uml: deps-kmod ## installs Debian's User-mode Linux, which is faster
+	@test -x $(UML)/linux || kmod/tests/uml.sh $(UML)
+
+bench-kmod: $(MEASURED) uml ## compares it with the FUSE client in one guest
+	UML=$(UML) PROGRAMS=$(MEASURED_BIN) PARTS=bench kmod/test.sh
+
+kmod-kernels: ## builds it for all kernels of Debian, and writes kmod/kernels.md
+	kmod/tests/kernels.sh $(dir $(UML))kernels
