@@ -4,11 +4,14 @@
 
 #include "eggsfs.h"
 
-void eggsfs_begin_attributes(struct inode *inode, const struct eggs_new_attributes *new)
+struct inode *eggsfs_new_inode(struct super_block *sb, u64 number, u64 size,
+			       const struct eggs_new_attributes *new)
 {
 	s64 now = ktime_get_real_ns();
 	struct wire_attributes attributes = {
-		.inode = inode->i_ino,
+		.inode = number,
+		.version = number,
+		.size = size,
 		.links = 1,
 		.mode = new->mode,
 		.uid = new->uid,
@@ -19,7 +22,7 @@ void eggsfs_begin_attributes(struct inode *inode, const struct eggs_new_attribut
 		.created = now,
 	};
 
-	eggsfs_apply(inode, &attributes, eggsfs_changes(inode->i_sb));
+	return eggsfs_iget(sb, number, &attributes, eggsfs_changes(sb));
 }
 
 void eggsfs_current_attributes(struct inode *inode, struct eggs_new_attributes *now, s64 *ctime)
@@ -64,44 +67,43 @@ static struct eggs_attribute_change change_of(const struct inode *inode, const s
 	};
 }
 
-static int change_attributes(struct inode *inode, const struct eggs_attribute_change *wanted)
+int eggsfs_send_attributes(struct eggsfs *fs, u64 inode, const struct eggs_attribute_change *wanted,
+			   struct wire_attributes *attributes)
 {
 	struct eggs_change *change = eggs_change_new(0);
-	struct wire_attributes attributes;
 	int err;
 
 	if (!change)
 		return -ENOMEM;
-	eggs_put_set_attributes(&change->w, inode->i_ino, wanted);
-	err = eggs_change_shard(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, change);
+	eggs_put_set_attributes(&change->w, inode, wanted);
+	err = eggs_change_shard(&fs->cluster, inode, change);
 	if (!err)
-		err = eggs_get_attributes_reply(&change->r, &attributes);
+		err = eggs_get_attributes_reply(&change->r, attributes);
 	eggs_change_end(change);
-	if (!err && attributes.inode != inode->i_ino)
-		err = -EPROTO;
-	if (err)
-		return err;
-	eggsfs_expire(inode);
-	eggsfs_apply(inode, &attributes, READ_ONCE(eggsfs_inode_of(inode)->changed));
-	return 0;
+	return !err && attributes->inode != inode ? -EPROTO : err;
 }
 
 int eggsfs_setattr(eggs_idmap *idmap, struct dentry *dentry, struct iattr *attr)
 {
 	struct inode *inode = d_inode(dentry);
 	struct eggs_attribute_change change;
+	struct wire_attributes attributes;
 	int err;
 
 	err = setattr_prepare(idmap, dentry, attr);
-	if (err)
-		return err;
-	if (attr->ia_valid & ATTR_SIZE)
-		return eggsfs_resize(dentry, attr->ia_valid & ATTR_FILE ? attr->ia_file : NULL,
-				     attr->ia_size);
-	if (eggsfs_draft_stat(dentry, NULL)) {
-		setattr_copy(idmap, inode, attr);
-		return 0;
+	if (!err && (attr->ia_valid & ATTR_SIZE)) {
+		err = eggsfs_resize(dentry, attr->ia_valid & ATTR_FILE ? attr->ia_file : NULL,
+				    attr->ia_size);
+		if (!(attr->ia_valid & ATTR_MODE)) /* which clears the setuid bit */
+			return err;
 	}
 	change = change_of(inode, attr);
-	return change_attributes(inode, &change);
+	if (!err)
+		err = eggsfs_draft_setattr(idmap, inode, attr, &change);
+	if (err)
+		return min(err, 0);
+	err = eggsfs_send_attributes(eggsfs_of(inode->i_sb), inode->i_ino, &change, &attributes);
+	if (!err)
+		eggsfs_apply_own(inode, &attributes);
+	return err;
 }

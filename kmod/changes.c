@@ -185,32 +185,121 @@ void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transi
 		 .proofs = { tags, proofs->count });
 }
 
-static struct wire_publish_target publish_target(const struct eggs_publication *p)
+static struct wire_new_content new_content(const struct eggs_new_content *content)
 {
-	if (p->target == EGGS_TARGET_VERSION)
-		return (struct wire_publish_target){ .kind = wire_publish_target_is_version,
-						     .version = { NAME(&p->name), .of = p->of } };
-	if (p->target == EGGS_TARGET_CONTENT)
-		return (struct wire_publish_target){ .kind = wire_publish_target_is_content,
-						     .content = { NAME(&p->name), .of = p->of } };
-	return (struct wire_publish_target){
-		.kind = wire_publish_target_is_name,
-		.name = { NAME(&p->name), .replace.kind = wire_replace_is_files },
-	};
+	/* All extents are certified already. */
+	struct wire_new_content new = { TRANSIENT(&content->transient),
+					.last.kind = wire_last_content_is_proofs,
+					.last.proofs.count = 0 };
+
+	if (content->whole) {
+		new.last.kind = wire_last_content_is_inlined;
+		new.last.inlined = (struct eggs_bytes){ content->whole, content->whole_len };
+	}
+	return new;
 }
 
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *p)
 {
-	/* All extents are certified already. */
-	struct wire_last_content content = { .kind = wire_last_content_is_proofs, .proofs.count = 0 };
+	EGGS_PUT(w, shard_change, publish, TRANSIENT(&p->content.transient),
+		 .content = new_content(&p->content).last,
+		 .target.kind = wire_publish_target_is_name,
+		 .target.name = { NAME(&p->name), .replace.kind = p->replace },
+		 .attributes = new_attributes(&p->attributes), .ctime = { true, p->ctime });
+}
 
-	if (p->content) {
-		content.kind = wire_last_content_is_inlined;
-		content.inlined = (struct eggs_bytes){ p->content, p->content_len };
+static struct wire_content_change content_change(const struct eggs_commit *c)
+{
+	struct wire_content_change change = { .kind = c->kind };
+
+	switch (c->kind) {
+	case EGGS_APPEND:
+		change.append = (struct eggs_bytes){ c->content.whole, c->content.whole_len };
+		break;
+	case EGGS_EXTEND:
+		change.extend.base = c->base;
+		change.extend.start = c->start;
+		change.extend.content = new_content(&c->content);
+		break;
+	case EGGS_REPLACE:
+		change.replace = (struct wire_content_change_replace){
+			.base = { c->base.version != 0, c->base },
+			.content = new_content(&c->content),
+			.place = { NAME(&c->place) },
+			.keep.kind = c->keeps_always ? wire_keep_old_is_always :
+						       wire_keep_old_is_sometimes,
+		};
+		break;
 	}
-	EGGS_PUT(w, shard_change, publish, TRANSIENT(&p->transient), .content = content,
-		 .target = publish_target(p), .attributes = new_attributes(&p->attributes),
-		 .ctime = { true, p->ctime });
+	return change;
+}
+
+void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *c)
+{
+	EGGS_PUT(w, shard_change, commit, .file = c->file, .draft.is_some = c->cookie != 0,
+		 .draft.value = { .cookie = c->cookie, .at_deadline.kind = c->at_deadline },
+		 .client = c->client, .change = content_change(c),
+		 .mtime = { c->has_mtime, c->mtime });
+}
+
+static struct wire_draft_terms draft_terms(const struct eggs_terms *terms)
+{
+	return (struct wire_draft_terms){ .owner = terms->owner,
+					  .place = { NAME(&terms->place) },
+					  .replaces = { terms->replaces != 0, terms->replaces },
+					  .at_deadline.kind = terms->at_deadline };
+}
+
+void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *content,
+			 const struct eggs_new_attributes *attributes,
+			 const struct eggs_terms *terms)
+{
+	EGGS_PUT(w, shard_change, save_draft, TRANSIENT(&content->transient),
+		 .content = new_content(content), .attributes = new_attributes(attributes),
+		 .terms = draft_terms(terms));
+}
+
+void eggs_put_renew_draft(struct eggs_writer *w, const struct eggs_transient *draft,
+			  const struct eggs_terms *terms)
+{
+	EGGS_PUT(w, shard_change, renew_draft, TRANSIENT(draft), .terms = draft_terms(terms));
+}
+
+void eggs_put_end_draft(struct eggs_writer *w, const struct eggs_transient *draft,
+			const struct eggs_terms *terms, enum eggs_fate fate)
+{
+	EGGS_PUT(w, shard_change, end_draft, TRANSIENT(draft), .fate.kind = fate,
+		 .new_name = { !terms->replaces, { NAME(&terms->place) } });
+}
+
+void eggs_put_set_aside(struct eggs_writer *w, u64 file, const struct eggs_name *place)
+{
+	EGGS_PUT(w, cdc_operation, set_aside, .file = file, .place = { NAME(place) });
+}
+
+void eggs_put_set_locks(struct eggs_writer *w, u64 file, u64 client, bool continues,
+			const struct wire_lock_range *locks, u32 count)
+{
+	EGGS_PUT(w, shard_change, set_locks, .file = file, .client = client, .continues = continues,
+		 .locks = { locks, count });
+}
+
+void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
+			const struct wire_lock_range *wanted)
+{
+	EGGS_PUT(w, shard_query, test_lock, .file = file, .client = client, .wanted = *wanted);
+}
+
+void eggs_put_await_recall(struct eggs_writer *w, u8 shard, u64 owner,
+			   struct wire_option_u64 answered)
+{
+	struct wire_shard_call call = {
+		.shard = shard,
+		.request.kind = wire_shard_request_is_await_recall,
+		.request.await_recall = { .owner = owner, .answered = answered },
+	};
+
+	wire_put_shard_call(w, &call);
 }
 
 void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *transient)
@@ -225,7 +314,8 @@ void eggs_put_scrap(struct eggs_writer *w, const struct eggs_transient *transien
 
 void eggs_put_directory(struct eggs_writer *w, u64 dir)
 {
-	EGGS_PUT(w, shard_query, directory, .dir = dir);
+	/* Level 2 has the policy `edit`. */
+	EGGS_PUT(w, shard_query, directory_at_level, .dir = dir, .level = 2);
 }
 
 void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed)
@@ -330,6 +420,10 @@ static bool take_policy(const struct wire_policy *told, struct eggs_policies *p)
 		p->has_inline = true;
 		p->inline_bytes_max = told->inlined.inline_bytes_max;
 		return p->inline_bytes_max <= EGGS_INLINE_BYTES_MAX;
+	case wire_policy_is_edit:
+		p->has_edit = true;
+		p->may_append = told->edit.kind != wire_edit_policy_is_off;
+		return true;
 	default: /* for the collector */
 		return true;
 	}
@@ -350,6 +444,41 @@ int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_pol
 		if (!take_policy(&policy, policies))
 			return -EPROTO;
 	}
+	return 0;
+}
+
+int eggs_get_committed_reply(struct eggs_reader *r, struct wire_attributes *attributes, u64 *away)
+{
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, committed, &reply) ||
+	    !eggs_are_attributes(&reply.committed.attributes) ||
+	    eggs_inode_kind(reply.committed.attributes.inode) != EGGS_FILE)
+		return -EPROTO;
+	*attributes = reply.committed.attributes;
+	*away = reply.committed.away.is_some ? reply.committed.away.value : 0;
+	return 0;
+}
+
+int eggs_get_conflict_reply(struct eggs_reader *r, struct wire_lock_range *conflict)
+{
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, lock_conflict, &reply))
+		return -EPROTO;
+	if (!reply.lock_conflict.is_some)
+		return 0;
+	*conflict = reply.lock_conflict.value;
+	return conflict->first <= conflict->last ? -EAGAIN : -EPROTO;
+}
+
+int eggs_get_recall_reply(struct eggs_reader *r, struct wire_option_u64 *recall)
+{
+	struct wire_shard_reply reply;
+
+	if (!EGGS_GET(r, shard_reply, recall, &reply))
+		return -EPROTO;
+	*recall = reply.recall;
 	return 0;
 }
 

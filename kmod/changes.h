@@ -98,17 +98,54 @@ struct eggs_proofs {
 	u8 tags[EGGS_CELLS_MAX][EGGS_TAG_BYTES];
 };
 
-enum eggs_target { EGGS_TARGET_NAME, EGGS_TARGET_VERSION, EGGS_TARGET_CONTENT };
+/* A transient file that is complete. */
+struct eggs_new_content {
+	struct eggs_transient transient;
+	const u8 *whole; /* its bytes; NULL if they are in extents */
+	u32 whole_len;
+};
 
 struct eggs_publication {
-	struct eggs_transient transient;
-	const u8 *content; /* NULL if it is in extents */
-	u32 content_len;
-	enum eggs_target target;
+	struct eggs_new_content content;
 	struct eggs_name name;
-	u64 of; /* the file that is continued or filled */
+	enum eggs_replace replace;
 	struct eggs_new_attributes attributes;
 	s64 ctime;
+};
+
+enum eggs_fate {
+	EGGS_SHOW = wire_draft_fate_is_show,
+	EGGS_SET_ASIDE = wire_draft_fate_is_set_aside,
+};
+
+enum eggs_commit_kind {
+	EGGS_APPEND = wire_content_change_is_append,
+	EGGS_EXTEND = wire_content_change_is_extend,
+	EGGS_REPLACE = wire_content_change_is_replace,
+};
+
+/* A change of the content of a file. */
+struct eggs_commit {
+	u64 file;
+	u64 cookie; /* if the file is a saved draft, else 0 */
+	enum eggs_fate at_deadline; /* of such a draft */
+	u64 client; /* the holder of the turn */
+	enum eggs_commit_kind kind;
+	struct eggs_new_content content; /* EGGS_APPEND has only bytes */
+	struct wire_content_stamp base; /* with version 0, EGGS_REPLACE replaces any content */
+	u64 start; /* of EGGS_EXTEND */
+	struct eggs_name place; /* where EGGS_REPLACE keeps the old version */
+	bool keeps_always;
+	bool has_mtime; /* else it is that of the change */
+	s64 mtime;
+};
+
+/* What a saved draft is meant for. */
+struct eggs_terms {
+	u64 owner;
+	struct eggs_name place;
+	u64 replaces; /* 0 for a new file */
+	enum eggs_fate at_deadline;
 };
 
 /* What one directory says about files below it. */
@@ -122,6 +159,8 @@ struct eggs_policies {
 	bool has_flash;
 	bool has_stripe;
 	bool has_inline;
+	bool has_edit;
+	bool may_append;
 	u64 flash_bytes_max;
 	u32 stripe_bytes;
 	u32 inline_bytes_max;
@@ -170,6 +209,24 @@ void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transi
 void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *publication);
 void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *transient);
 void eggs_put_scrap(struct eggs_writer *w, const struct eggs_transient *transient);
+void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *commit);
+void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *content,
+			 const struct eggs_new_attributes *attributes,
+			 const struct eggs_terms *terms);
+void eggs_put_renew_draft(struct eggs_writer *w, const struct eggs_transient *draft,
+			  const struct eggs_terms *terms);
+void eggs_put_end_draft(struct eggs_writer *w, const struct eggs_transient *draft,
+			const struct eggs_terms *terms, enum eggs_fate fate);
+/* For the coordinator. */
+void eggs_put_set_aside(struct eggs_writer *w, u64 file, const struct eggs_name *place);
+void eggs_put_set_locks(struct eggs_writer *w, u64 file, u64 client, bool continues,
+			const struct wire_lock_range *locks, u32 count);
+/* A question. */
+void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
+			const struct wire_lock_range *wanted);
+/* A whole call of a shard. */
+void eggs_put_await_recall(struct eggs_writer *w, u8 shard, u64 owner,
+			   struct wire_option_u64 answered);
 /* A question: what only directories have. */
 void eggs_put_directory(struct eggs_writer *w, u64 dir);
 
@@ -182,6 +239,11 @@ int eggs_get_reserved_reply(struct eggs_reader *r, struct eggs_transient *transi
 int eggs_get_placed_reply(struct eggs_reader *r, u32 *count);
 void eggs_get_placed(struct eggs_reader *r, struct eggs_placed *placed);
 int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_policies *policies);
+/* @away is a draft that the coordinator has to set aside, or 0. */
+int eggs_get_committed_reply(struct eggs_reader *r, struct wire_attributes *attributes, u64 *away);
+/* -EAGAIN if there is a conflict. */
+int eggs_get_conflict_reply(struct eggs_reader *r, struct wire_lock_range *conflict);
+int eggs_get_recall_reply(struct eggs_reader *r, struct wire_option_u64 *recall);
 /* Of the coordinator. */
 int eggs_get_moved_reply(struct eggs_reader *r);
 int eggs_get_made_reply(struct eggs_reader *r, u64 *dir);

@@ -89,10 +89,11 @@ static inline struct dentry *eggs_alloc_parallel(struct dentry *dir, const struc
 #define set_default_d_op(sb, operations) ((sb)->s_d_op = (operations))
 #endif
 
-#ifdef EGGS_HAVE_FILEMAP_SPLICE_READ
-#define eggs_splice_read filemap_splice_read
+/* What all kinds of locks have. */
+#ifdef EGGS_HAVE_LOCK_CORE
+#define EGGS_LOCK(field) c.flc_##field
 #else
-#define eggs_splice_read generic_file_splice_read
+#define EGGS_LOCK(field) fl_##field
 #endif
 
 #endif

@@ -123,6 +123,16 @@ differs LINUX_UNALIGNED <<-C
 	#include <asm/unaligned.h>
 	u32 f(void *from) { return get_unaligned_le32(from); }
 C
+differs LOCK_CORE <<-C
+	#include <linux/filelock.h>
+	int f(struct file_lock *lock) { return lock->c.flc_type; }
+	// before
+	#include <linux/fs.h>
+	#if __has_include(<linux/filelock.h>)
+	#include <linux/filelock.h>
+	#endif
+	int f(struct file_lock *lock) { return lock->fl_type; }
+C
 differs LINUX_HEX <<-C
 	#include <linux/hex.h>
 	int f(u8 *to, const char *from) { return hex2bin(to, from, 1); }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /* Content that is being written: see content.h. */
+#include <linux/backing-dev.h>
 #include <linux/highmem.h>
 #include <linux/mm.h>
 #include <linux/pagemap.h>
@@ -22,43 +23,48 @@ static u64 page_end(u64 bytes)
 	return DIV_ROUND_UP_ULL(bytes, PAGE_SIZE);
 }
 
-int eggsfs_content_begin(struct eggsfs_content *content, struct eggsfs *fs, u64 dir)
+static void scrap(struct eggsfs *fs, const struct eggs_transient *transient);
+
+int eggsfs_content_begin(struct eggsfs_content *content, struct eggsfs *fs, u64 dir, u64 home)
 {
-	struct wire_attributes attributes = { .links = 1, .mode = 0600 };
-	struct eggs_change *change = eggs_change_new(0);
+	memset(content, 0, sizeof(*content));
+	content->fs = fs;
+	content->dir = dir;
+	content->home = home;
+	content->ahead.ra_pages = fs->sb->s_bdi->ra_pages;
+	content->pages = kmalloc(sizeof(*content->pages), GFP_KERNEL);
+	if (!content->pages)
+		return -ENOMEM;
+	xa_init(content->pages);
+	return 0;
+}
+
+int eggsfs_content_reserve(struct eggsfs_content *content)
+{
+	struct eggs_transient transient;
+	struct eggs_change *change;
+	struct inode *kept;
 	int err;
 
-	memset(content, 0, sizeof(*content));
+	if (content->kept)
+		return 0;
+	change = eggs_change_new(0);
 	if (!change)
 		return -ENOMEM;
-	eggs_put_reserve(&change->w, dir, 1);
-	err = eggs_change_shard(&fs->cluster, dir, change);
+	eggs_put_reserve(&change->w, content->dir, 1);
+	err = eggs_change_shard(&content->fs->cluster, content->home, change);
 	if (!err)
-		err = eggs_get_reserved_reply(&change->r, &content->transient);
+		err = eggs_get_reserved_reply(&change->r, &transient);
 	eggs_change_end(change);
 	if (err)
 		return err;
-	content->fs = fs;
-	content->dir = dir;
-	attributes.inode = content->transient.file;
-	content->kept = eggsfs_iget(fs->sb, content->transient.file, &attributes,
-				    eggsfs_changes(fs->sb));
-	if (IS_ERR(content->kept)) {
-		err = PTR_ERR(content->kept);
-		content->kept = NULL;
-		eggsfs_scrap(fs, &content->transient);
-		return err;
+	kept = eggsfs_private_version(content->fs->sb, &transient, 0);
+	if (IS_ERR(kept)) {
+		scrap(content->fs, &transient);
+		return PTR_ERR(kept);
 	}
-	eggsfs_inode_of(content->kept)->cookie = content->transient.cookie;
-	file_ra_state_init(&content->ahead, content->kept->i_mapping);
-	content->pages = kmalloc(sizeof(*content->pages), GFP_KERNEL);
-	if (!content->pages) {
-		iput(content->kept);
-		content->kept = NULL;
-		eggsfs_scrap(fs, &content->transient);
-		return -ENOMEM;
-	}
-	xa_init(content->pages);
+	content->transient = transient;
+	content->kept = kept;
 	return 0;
 }
 
@@ -83,13 +89,16 @@ static void forget(struct eggsfs_content *content, u64 from, u64 end)
 
 void eggsfs_content_end(struct eggsfs_content *content)
 {
-	if (!content->kept)
+	if (!content->pages)
 		return;
 	forget(content, 0, ULONG_MAX);
 	xa_destroy(content->pages);
 	kfree(content->pages);
+	content->pages = NULL;
+	if (content->kept)
+		scrap(content->fs, &content->transient);
 	iput(content->kept);
-	content->kept = NULL;
+	iput(content->base);
 }
 
 struct scrap {
@@ -117,7 +126,7 @@ static void scrap_later(struct work_struct *work)
 }
 
 /* If this fails, the file expires by itself. */
-void eggsfs_scrap(struct eggsfs *fs, const struct eggs_transient *transient)
+static void scrap(struct eggsfs *fs, const struct eggs_transient *transient)
 {
 	struct scrap *scrap = kmalloc(sizeof(*scrap), GFP_KERNEL);
 
@@ -145,21 +154,29 @@ static int put_page_at(struct eggsfs_content *content, u64 index, struct page *p
 	return 0;
 }
 
+/* A page of the continued file. */
+static struct page *base_page(struct eggsfs_content *content, u64 index)
+{
+	const struct eggs_transient *file = &content->continued;
+	struct super_block *sb = content->fs->sb;
+	struct inode *base = content->base;
+
+	if (!base)
+		base = file->cookie ? eggsfs_private_version(sb, file, content->stamp.size) :
+				      eggsfs_get_version(sb, file->file, content->stamp);
+	if (IS_ERR(base))
+		return ERR_CAST(base);
+	content->base = base;
+	return eggsfs_version_page(base, &content->ahead, index);
+}
+
 /* A page of the stored part. */
 static struct page *stored_page(struct eggsfs_content *content, u64 index)
 {
-	struct address_space *mapping = content->kept->i_mapping;
-	struct page *page = find_get_page(mapping, index);
+	u64 first = content->origin >> PAGE_SHIFT;
 
-	if (page) {
-		if (PageUptodate(page))
-			return page;
-		put_page(page);
-	} else {
-		page_cache_sync_readahead(mapping, &content->ahead, NULL, index,
-					  page_end(content->stored) - index);
-	}
-	return read_mapping_page(mapping, index, NULL);
+	return index < first ? base_page(content, index) :
+			       eggsfs_version_page(content->kept, &content->ahead, index - first);
 }
 
 static bool is_zero(struct page *page)
@@ -195,29 +212,56 @@ static struct page *page_to_write(struct eggsfs_content *content, u64 index)
 	return err ? ERR_PTR(err) : page;
 }
 
+int eggsfs_content_continue(struct eggsfs_content *content, struct inode *version, u64 size,
+			    u64 origin)
+{
+	struct page *page, *old;
+	u64 index;
+
+	ihold(version);
+	content->base = version;
+	content->stamp = (struct wire_content_stamp){ eggsfs_inode_of(version)->version, size };
+	content->origin = origin;
+	content->stored = origin;
+	content->size = size;
+	for (index = origin >> PAGE_SHIFT; index < page_end(size); index++) {
+		page = page_to_write(content, index);
+		old = IS_ERR(page) ? page : base_page(content, index);
+		if (IS_ERR(old))
+			return PTR_ERR(old);
+		copy_highpage(page, old);
+		put_page(old);
+		if (index == size >> PAGE_SHIFT) /* the version may have grown meanwhile */
+			zero_user_segment(page, offset_in_page(size), PAGE_SIZE);
+	}
+	return 0;
+}
+
 static int add_hole(struct eggsfs_content *content, u64 bytes)
 {
 	struct eggs_change *change = eggs_change_new(0);
 
 	if (!change)
 		return -ENOMEM;
-	eggs_put_add_hole(&change->w, &content->transient, content->stored, bytes);
-	return eggs_change_done(&content->fs->cluster, content->dir, change);
+	eggs_put_add_hole(&change->w, &content->transient, content->stored - content->origin,
+			  bytes);
+	return eggs_change_done(&content->fs->cluster, content->home, change);
 }
 
 /* Copies bytes that were not stored. */
 static void copy_out(struct eggsfs_content *content, u8 *to, u64 from, u32 len)
 {
-	u32 at;
-
-	for (at = 0; at < len; at += PAGE_SIZE) {
-		struct page *page = xa_load(content->pages, (from + at) >> PAGE_SHIFT);
-		u32 part = min_t(u32, len - at, PAGE_SIZE);
+	while (len) {
+		struct page *page = xa_load(content->pages, from >> PAGE_SHIFT);
+		u32 part = min_t(u32, len, PAGE_SIZE - offset_in_page(from));
 
 		if (page)
-			memcpy_from_page(to + at, page, 0, part);
+			memcpy_from_page(to, page, offset_in_page(from), part);
 		else
-			memset(to + at, 0, part);
+			memset(to, 0, part);
+		to += part;
+		from += part;
+		len -= part;
 	}
 }
 
@@ -229,8 +273,9 @@ static int add_inline(struct eggsfs_content *content, u32 bytes)
 
 	if (change && copy) {
 		copy_out(content, copy, content->stored, bytes);
-		eggs_put_add_inline(&change->w, &content->transient, content->stored, copy, bytes);
-		err = eggs_change_done(&content->fs->cluster, content->dir, change);
+		eggs_put_add_inline(&change->w, &content->transient,
+				    content->stored - content->origin, copy, bytes);
+		err = eggs_change_done(&content->fs->cluster, content->home, change);
 		change = NULL;
 	}
 	if (change)
@@ -253,6 +298,12 @@ static u64 extent_end(struct eggsfs_content *content, u64 first, u64 end)
 	return end - last > HOLE_PAGES_MIN ? last + 1 : end;
 }
 
+static u32 inline_bytes_max(const struct eggsfs_content *content)
+{
+	return max_t(u32, content->policies.inline_bytes_max,
+		     eggsfs_content_extends(content) ? PAGE_SIZE - 1 : 0);
+}
+
 static unsigned long gather_pages(const struct eggs_policies *policies)
 {
 	u64 bytes = policies->rows[policies->row_count - 1].bytes_max;
@@ -260,7 +311,10 @@ static unsigned long gather_pages(const struct eggs_policies *policies)
 	return clamp_t(u64, bytes >> PAGE_SHIFT, 1, GATHER_PAGES_MAX);
 }
 
-/* Stores what comes next: a hole or an extent. Before the end of the file, only whole pages. */
+/*
+ * Stores what comes next: a hole or an extent. Before the end of the file, only whole pages. A last
+ * page that is not full also stays in memory, in case the file is continued.
+ */
 static int store_next(struct eggsfs_content *content, bool is_last)
 {
 	u64 first = content->stored >> PAGE_SHIFT, old = content->stored;
@@ -271,6 +325,9 @@ static int store_next(struct eggsfs_content *content, bool is_last)
 
 	if (all <= first)
 		return 0;
+	err = eggsfs_content_reserve(content);
+	if (err)
+		return err;
 	if (!xa_find(content->pages, &index, all - 1, XA_PRESENT))
 		index = all;
 	if (index - first >= HOLE_PAGES_MIN || index == all) {
@@ -280,18 +337,20 @@ static int store_next(struct eggsfs_content *content, bool is_last)
 		end = min_t(u64, all, first + gather_pages(&content->policies));
 		end = extent_end(content, index, end);
 		bytes = min(content->size, end << PAGE_SHIFT) - old;
-		err = bytes <= content->policies.inline_bytes_max ?
-			      add_inline(content, bytes) :
-			      eggsfs_store(&content->fs->cluster, &content->transient,
-					   &content->policies, old, content->pages, bytes);
+		if (bytes <= inline_bytes_max(content))
+			err = add_inline(content, bytes);
+		else
+			err = eggsfs_store(&content->fs->cluster, &content->transient,
+					   &content->policies, old - content->origin,
+					   content->pages, first, bytes);
 	}
 	if (err) {
 		content->is_torn = true;
 		return err;
 	}
-	forget(content, first, page_end(old + bytes));
+	forget(content, first, (old + bytes) >> PAGE_SHIFT);
 	content->stored += bytes;
-	i_size_write(content->kept, content->stored);
+	i_size_write(content->kept, content->stored - content->origin);
 	return 0;
 }
 
@@ -312,7 +371,7 @@ static int make_room(struct eggsfs_content *content)
 	int err = 0;
 
 	if (content->patched >= PATCHED_MAX || content->is_torn)
-		return eggsfs_content_rewrite(content, content->dir);
+		return eggsfs_content_rewrite(content, content->home);
 	if (content->fresh < GATHER_PAGES_MIN)
 		return 0;
 	err = need_policies(content);
@@ -324,7 +383,7 @@ static int make_room(struct eggsfs_content *content)
 	return err;
 }
 
-int eggsfs_content_rewrite(struct eggsfs_content *content, u64 dir)
+int eggsfs_content_rewrite(struct eggsfs_content *content, u64 home)
 {
 	struct eggsfs_content *new = kmalloc(sizeof(*new), GFP_KERNEL);
 	u64 index, end = page_end(content->size);
@@ -333,9 +392,15 @@ int eggsfs_content_rewrite(struct eggsfs_content *content, u64 dir)
 
 	if (!new)
 		return -ENOMEM;
-	err = eggsfs_content_begin(new, content->fs, dir);
-	if (!err)
+	err = eggsfs_content_begin(new, content->fs, content->dir, home);
+	if (!err && content->is_new_file)
+		err = eggsfs_content_reserve(new);
+	if (!err && content->is_new_file)
 		err = eggsfs_copy_xattrs(content->fs, content->transient.file, new->transient.file);
+	new->is_new_file = content->is_new_file;
+	new->continued = content->continued;
+	new->stamp = content->stamp;
+	new->is_edited = true;
 	for (index = 0; index < end && !err; index++) {
 		if (fatal_signal_pending(current)) {
 			err = -EINTR;
@@ -362,16 +427,20 @@ int eggsfs_content_rewrite(struct eggsfs_content *content, u64 dir)
 			err = make_room(new);
 		cond_resched();
 	}
-	if (!new->kept) {
-		kfree(new);
-		return err;
-	}
 	if (!err)
 		swap(*content, *new);
-	eggsfs_scrap(new->fs, &new->transient);
 	eggsfs_content_end(new);
 	kfree(new);
 	return err;
+}
+
+/* Notes that the content changes from byte @pos on. */
+static void note_change(struct eggsfs_content *content, u64 pos)
+{
+	if (pos < content->stamp.size)
+		content->is_edited = true;
+	if (offset_in_page(content->stored)) /* it was finished, but the servers did not take it */
+		content->is_torn = true;
 }
 
 ssize_t eggsfs_content_write(struct eggsfs_content *content, u64 pos, struct iov_iter *from)
@@ -379,6 +448,7 @@ ssize_t eggsfs_content_write(struct eggsfs_content *content, u64 pos, struct iov
 	ssize_t done = 0;
 	int err = 0;
 
+	note_change(content, pos);
 	while (iov_iter_count(from) && !err) {
 		struct page *page = page_to_write(content, pos >> PAGE_SHIFT);
 		size_t at = offset_in_page(pos), copied;
@@ -413,7 +483,7 @@ ssize_t eggsfs_content_read(struct eggsfs_content *content, u64 pos, struct iov_
 
 		if (page) {
 			get_page(page);
-		} else if (pos < content->stored) {
+		} else if (pos >> PAGE_SHIFT < content->stored >> PAGE_SHIFT) {
 			page = stored_page(content, pos >> PAGE_SHIFT);
 			if (IS_ERR(page))
 				return done ? done : PTR_ERR(page);
@@ -434,6 +504,7 @@ int eggsfs_content_resize(struct eggsfs_content *content, u64 size)
 	size_t at = offset_in_page(size);
 	struct page *page;
 
+	note_change(content, size);
 	if (size < content->size && at) {
 		page = page_to_write(content, size >> PAGE_SHIFT);
 		if (IS_ERR(page))
@@ -443,42 +514,86 @@ int eggsfs_content_resize(struct eggsfs_content *content, u64 size)
 	if (size < content->size)
 		forget(content, page_end(size), ULONG_MAX);
 	content->size = size;
-	return size < content->stored ? eggsfs_content_rewrite(content, content->dir) : 0;
+	return size < content->stored ? eggsfs_content_rewrite(content, content->home) : 0;
 }
 
-int eggsfs_content_finish(struct eggsfs_content *content, u8 **whole)
+int eggsfs_content_finish(struct eggsfs_content *content, struct eggs_new_content *new)
 {
+	u64 len;
+	u8 *whole;
 	int err = 0;
 
-	*whole = NULL;
-	if (content->patched || content->is_torn)
-		err = eggsfs_content_rewrite(content, content->dir);
+	*new = (struct eggs_new_content){};
+	if (content->patched || content->is_torn || (content->origin && content->is_edited))
+		err = eggsfs_content_rewrite(content, content->home);
 	if (!err && content->size)
 		err = need_policies(content);
+	if (!err)
+		err = eggsfs_content_reserve(content);
 	if (err)
 		return err;
-	if (!content->stored && content->size <= content->policies.inline_bytes_max) {
-		*whole = kmalloc(max_t(u64, content->size, 1), GFP_KERNEL);
-		if (!*whole)
+	new->transient = content->transient;
+	len = content->size - content->origin;
+	if (content->stored == content->origin && len <= inline_bytes_max(content)) {
+		whole = kmalloc(max_t(u64, len, 1), GFP_KERNEL);
+		if (!whole)
 			return -ENOMEM;
-		copy_out(content, *whole, 0, content->size);
+		copy_out(content, whole, content->origin, len);
+		new->whole = whole;
+		new->whole_len = len;
 		return 0;
 	}
 	while (content->stored < content->size && !err)
-		err = store_next(content, true);
+		err = store_next(content, !eggsfs_content_extends(content) ||
+						  content->size - content->stored < PAGE_SIZE);
 	return err;
 }
 
-void eggsfs_content_published(struct eggsfs_content *content, struct inode *inode)
+int eggsfs_content_finish_whole(struct eggsfs_content *content, u64 home,
+				struct eggs_new_content *new)
 {
-	eggsfs_inode_of(content->kept)->cookie = 0;
-	ihold(inode);
-	if (inode != content->kept)
-		eggsfs_set_links(content->kept, 0); /* its content has moved */
+	int err = 0;
+
+	*new = (struct eggs_new_content){};
+	if (content->origin || eggs_inode_shard(home) != eggs_inode_shard(content->home))
+		err = eggsfs_content_rewrite(content, home);
+	return err ? err : eggsfs_content_finish(content, new);
+}
+
+u8 *eggsfs_content_addition(struct eggsfs_content *content, u32 *len)
+{
+	u64 old = content->stamp.size;
+	u8 *bytes;
+
+	if (!eggsfs_content_extends(content) || content->kept || content->size <= old ||
+	    content->size - old > EGGS_TAIL_BYTES_MAX)
+		return NULL;
+	*len = content->size - old;
+	bytes = kmalloc(*len, GFP_KERNEL);
+	if (bytes)
+		copy_out(content, bytes, old, *len);
+	return bytes;
+}
+
+void eggsfs_content_rebase(struct eggsfs_content *content, const struct eggs_transient *file,
+			   struct wire_content_stamp stamp)
+{
+	iput(content->base);
+	content->base = NULL;
+	content->continued = *file;
+	content->stamp = (struct wire_content_stamp){ stamp.version, content->size };
+	content->is_edited = false;
+}
+
+void eggsfs_content_taken(struct eggsfs_content *content, const struct eggs_transient *file,
+			  struct wire_content_stamp stamp)
+{
+	eggsfs_content_rebase(content, file, stamp);
+	forget(content, 0, content->size >> PAGE_SHIFT);
+	content->origin = round_down(content->size, PAGE_SIZE);
+	content->stored = content->origin;
 	iput(content->kept);
-	content->kept = inode;
-	forget(content, 0, ULONG_MAX);
-	content->stored = content->size;
-	eggsfs_forget_extents(inode);
-	i_size_write(inode, content->size);
+	content->kept = NULL;
+	content->transient = (struct eggs_transient){};
+	content->is_new_file = false;
 }

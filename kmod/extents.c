@@ -1,5 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-only
-/* Where the bytes of a file are: asked from its shard, and remembered with the inode. */
+/*
+ * Where the bytes of a version are: asked from its shard, and remembered with the inode.
+ *
+ * An append may store the end of a file anew. The extents that were known still have the same
+ * bytes, until the collector erases their blocks. A reader then forgets them and asks again.
+ */
 #include <linux/slab.h>
 
 #include "eggsfs.h"
@@ -92,34 +97,52 @@ static struct eggsfs_extent *read_extent(struct eggs_reader *r)
 	return extent;
 }
 
-/*
- * Remembers the extents of an answer. Those that were known for the same places are looked at last,
- * and forgotten with the rest.
- */
-static int remember(struct inode *inode, struct eggs_reader *r)
+/* Puts an extent in the place of one that begins at the same byte. */
+static void add_known(struct eggsfs_inode *known, struct eggsfs_extent *extent)
+{
+	struct eggsfs_extent *old;
+
+	spin_lock(&known->lock);
+	list_for_each_entry(old, &known->extents, list) {
+		if (old->extent.offset == extent->extent.offset) {
+			list_del(&old->list);
+			known->extent_count--;
+			eggsfs_put_extent(old);
+			break;
+		}
+	}
+	list_add(&extent->list, &known->extents);
+	known->extent_count++;
+	spin_unlock(&known->lock);
+}
+
+/* Also gives the extent that holds byte @pos, if @found is not NULL. */
+static int remember(struct inode *inode, struct eggs_reader *r, u32 count, u64 pos,
+		    struct eggsfs_extent **found)
 {
 	struct eggsfs_inode *known = eggsfs_inode_of(inode);
-	u32 count, i;
-	int err;
 
-	err = eggs_get_extents_reply(r, &count);
-	if (err)
-		return err;
 	if (count > ASK_AT_ONCE)
 		return -EPROTO;
 	if (known->extent_count + count > REMEMBERED_MAX)
 		eggsfs_forget_extents(inode);
-	for (i = 0; i < count; i++) {
+	for (; count; count--) {
 		struct eggsfs_extent *extent = read_extent(r);
 
 		if (IS_ERR(extent))
 			return PTR_ERR(extent);
-		spin_lock(&known->lock);
-		list_add(&extent->list, &known->extents);
-		known->extent_count++;
-		spin_unlock(&known->lock);
+		if (found && !*found && pos - extent->extent.offset < extent->extent.size) {
+			kref_get(&extent->ref);
+			*found = extent;
+		}
+		add_known(known, extent);
 	}
 	return 0;
+}
+
+int eggsfs_remember_extents(struct inode *inode, struct eggs_reader *r, u32 count)
+{
+	return remember(inode, r, count, 0, NULL);
 }
 
 /* The extent that holds byte @pos, which is in the file. */
@@ -127,22 +150,24 @@ struct eggsfs_extent *eggsfs_find_extent(struct inode *inode, u64 pos)
 {
 	struct eggsfs_inode *known = eggsfs_inode_of(inode);
 	struct eggsfs_extent *extent = find_known(known, pos);
+	u64 file = READ_ONCE(known->file);
+	struct wire_content_stamp content;
 	struct eggs_question question;
 	struct eggs_call *call;
 	struct eggs_reader r;
+	u32 count;
 	int err;
 
 	if (extent)
 		return extent;
-	eggs_question_begin(&question, inode->i_ino);
-	eggs_put_extents(&question.w, inode->i_ino, pos, ASK_AT_ONCE, known->cookie);
-	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, &question, &call, &r);
+	eggs_question_begin(&question, file);
+	eggs_put_extents(&question.w, file, pos, ASK_AT_ONCE, known->cookie, known->version);
+	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, file, &question, &call, &r);
 	if (err)
-		return ERR_PTR(err);
-	err = remember(inode, &r);
+		return ERR_PTR(err == -ENOENT ? -ESTALE : err);
+	err = eggs_get_extents_reply(&r, &count, &content);
+	if (!err)
+		err = remember(inode, &r, count, pos, &extent);
 	eggs_call_end(call);
-	if (err)
-		return ERR_PTR(err);
-	extent = find_known(known, pos);
-	return extent ? extent : ERR_PTR(-EIO);
+	return extent ? extent : ERR_PTR(err ? err : -EIO);
 }

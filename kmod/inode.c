@@ -53,23 +53,23 @@ void eggsfs_apply(struct inode *inode, const struct wire_attributes *a, s64 sinc
 	u64 size = is_special ? 0 : a->size;
 	bool is_old = since < READ_ONCE(known->changed);
 
-	if (eggsfs_has_draft(inode))
+	if (eggsfs_draft_is_unknown(inode))
 		return;
 	inode->i_mode = (inode->i_mode & S_IFMT) | (a->mode & 07777);
 	i_uid_write(inode, a->uid);
 	i_gid_write(inode, a->gid);
 	eggsfs_set_links(inode, a->links);
-	eggs_set_times(inode, ns_to_timespec64(a->atime), ns_to_timespec64(a->mtime),
-		       ns_to_timespec64(a->ctime));
+	if (!eggsfs_draft_stat(inode, NULL))
+		eggs_set_times(inode, ns_to_timespec64(a->atime), ns_to_timespec64(a->mtime),
+			       ns_to_timespec64(a->ctime));
 	known->created = a->created;
 	inode->i_blocks = is_special ? 0 : data_units(a);
-	if (size != i_size_read(inode) && !is_old) {
+	spin_lock(&known->lock);
+	if (!is_old) {
 		i_size_write(inode, size);
-		if (S_ISREG(inode->i_mode)) {
-			eggsfs_forget_extents(inode);
-			invalidate_mapping_pages(inode->i_mapping, 0, -1);
-		}
+		known->stamp = eggsfs_stamp_of(a);
 	}
+	spin_unlock(&known->lock);
 	WRITE_ONCE(known->asked, is_old ? eggsfs_long_ago() : jiffies);
 }
 
@@ -115,7 +115,6 @@ static void set_up(struct inode *inode, const struct wire_attributes *a)
 	case S_IFREG:
 		inode->i_op = &file_inode_operations;
 		inode->i_fop = &eggsfs_file_operations;
-		inode->i_mapping->a_ops = &eggsfs_address_space_operations;
 		break;
 	case S_IFLNK:
 		inode->i_op = &symlink_inode_operations;
@@ -153,7 +152,7 @@ struct inode *eggsfs_iget(struct super_block *sb, u64 number, const struct wire_
 	return inode;
 }
 
-static int ask_name(struct inode *dir, const struct qstr *name, struct eggs_dentry *found)
+int eggsfs_ask_name(struct eggsfs *fs, const struct eggs_name *name, struct eggs_dentry *found)
 {
 	struct eggs_question question;
 	struct eggs_call *call;
@@ -162,14 +161,21 @@ static int ask_name(struct inode *dir, const struct qstr *name, struct eggs_dent
 
 	if (name->len > EGGS_NAME_BYTES_MAX)
 		return -ENAMETOOLONG;
-	eggs_question_begin(&question, dir->i_ino);
-	eggs_put_lookup(&question.w, dir->i_ino, name->name, name->len);
-	err = eggs_ask(&eggsfs_of(dir->i_sb)->cluster, dir->i_ino, &question, &call, &r);
+	eggs_question_begin(&question, name->dir);
+	eggs_put_lookup(&question.w, name->dir, name->name, name->len);
+	err = eggs_ask(&fs->cluster, name->dir, &question, &call, &r);
 	if (err)
 		return err;
 	err = eggs_get_dentry_reply(&r, found);
 	eggs_call_end(call);
 	return err;
+}
+
+static int ask_name(struct inode *dir, const struct qstr *name, struct eggs_dentry *found)
+{
+	struct eggs_name asked = eggsfs_name(dir, name);
+
+	return eggsfs_ask_name(eggsfs_of(dir->i_sb), &asked, found);
 }
 
 struct dentry *eggsfs_lookup(struct inode *dir, struct dentry *dentry, unsigned int flags)
@@ -219,9 +225,14 @@ static int revalidate(struct inode *dir, struct dentry *dentry, const struct qst
 /* Whether a name may be used without asking. Before one is made, it has to be free for sure. */
 static bool is_known(const struct dentry *dentry, unsigned int flags)
 {
-	if (eggsfs_draft_is_unknown(dentry))
+	struct inode *inode = d_inode_rcu(dentry);
+
+	if (inode && eggsfs_draft_is_unknown(inode))
 		return true;
-	if (d_is_negative(dentry) && (flags & (LOOKUP_CREATE | LOOKUP_RENAME_TARGET)))
+	if (inode ? READ_ONCE(eggsfs_inode_of(inode)->is_renumbered) :
+		    flags & (LOOKUP_CREATE | LOOKUP_RENAME_TARGET))
+		return false;
+	if (flags & LOOKUP_REVAL)
 		return false;
 	return eggsfs_is_fresh(READ_ONCE(dentry->d_time));
 }
@@ -266,8 +277,8 @@ static int eggsfs_getattr(eggs_idmap *idmap, const struct path *path, struct kst
 	bool is_due = !eggsfs_is_fresh(READ_ONCE(known->asked)) || (flags & AT_STATX_FORCE_SYNC);
 	int err;
 
-	if (inode->i_nlink && is_due && !eggsfs_draft_stat(path->dentry, NULL) &&
-	    !(flags & AT_STATX_DONT_SYNC)) {
+	if (inode->i_nlink && is_due && !eggsfs_draft_stat(inode, NULL) &&
+	    !known->is_renumbered && !(flags & AT_STATX_DONT_SYNC)) {
 		err = eggsfs_refresh(inode);
 		if (err)
 			return err;
@@ -276,7 +287,9 @@ static int eggsfs_getattr(eggs_idmap *idmap, const struct path *path, struct kst
 	stat->blksize = IO_BYTES;
 	stat->btime = ns_to_timespec64(known->created);
 	stat->result_mask |= STATX_BTIME;
-	eggsfs_draft_stat(path->dentry, stat);
+	eggsfs_draft_stat(inode, stat);
+	if (atomic_read(&known->opens))
+		eggsfs_update_version(inode); /* a program may map as much as it is told */
 	return 0;
 }
 

@@ -4,8 +4,8 @@
 
 void eggs_put_hello(struct eggs_writer *w, const u8 *nonce, const char *program)
 {
-	wire_put_hello(w, &(struct wire_hello){ .version_min = 1,
-						.version_max = 1,
+	wire_put_hello(w, &(struct wire_hello){ .version_min = EGGS_PROTOCOL_VERSION,
+						.version_max = EGGS_PROTOCOL_VERSION,
 						.role.kind = wire_peer_role_is_client,
 						.nonce = nonce,
 						.program = { program, strlen(program) } });
@@ -55,10 +55,11 @@ void eggs_put_readlink(struct eggs_writer *w, u64 inode)
 	EGGS_PUT(w, shard_query, read_link, .inode = inode);
 }
 
-void eggs_put_extents(struct eggs_writer *w, u64 inode, u64 offset, u32 limit, u64 cookie)
+void eggs_put_extents(struct eggs_writer *w, u64 inode, u64 offset, u32 limit, u64 cookie,
+		      u64 version)
 {
 	EGGS_PUT(w, shard_query, extents, .file = inode, .offset = offset, .limit = limit,
-		 .cookie = { cookie != 0, cookie });
+		 .cookie = { cookie != 0, cookie }, .version = { version != 0, version });
 }
 
 void eggs_put_getxattr(struct eggs_writer *w, u64 inode, const void *name, u32 len)
@@ -140,9 +141,10 @@ static bool is_inode(u64 inode)
 	return eggs_inode_kind(inode) >= EGGS_DIRECTORY && eggs_inode_kind(inode) <= EGGS_SYMLINK;
 }
 
-static bool are_attributes(const struct wire_attributes *attributes)
+bool eggs_are_attributes(const struct wire_attributes *attributes)
 {
-	return is_inode(attributes->inode) && attributes->size <= EGGS_FILE_BYTES_MAX;
+	return is_inode(attributes->inode) && is_inode(attributes->version) &&
+	       attributes->size <= EGGS_FILE_BYTES_MAX;
 }
 
 /* Whether it has 1 to @most bytes, and no NUL. */
@@ -158,7 +160,8 @@ static bool take_dentry(const struct wire_dentry *told, struct eggs_dentry *dent
 	if (!dentry->has_attributes)
 		return is_inode(dentry->inode);
 	dentry->attributes = told->attributes.value;
-	return are_attributes(&dentry->attributes) && dentry->attributes.inode == dentry->inode;
+	return eggs_are_attributes(&dentry->attributes) &&
+	       dentry->attributes.inode == dentry->inode;
 }
 
 int eggs_get_dentry_reply(struct eggs_reader *r, struct eggs_dentry *dentry)
@@ -174,7 +177,7 @@ int eggs_get_attributes_reply(struct eggs_reader *r, struct wire_attributes *att
 {
 	struct wire_shard_reply reply;
 
-	if (!EGGS_GET(r, shard_reply, attributes, &reply) || !are_attributes(&reply.attributes))
+	if (!EGGS_GET(r, shard_reply, attributes, &reply) || !eggs_are_attributes(&reply.attributes))
 		return -EPROTO;
 	*attributes = reply.attributes;
 	return 0;
@@ -204,12 +207,15 @@ int eggs_get_xattr_reply(struct eggs_reader *r, const u8 **value, u32 *len)
 	return 0;
 }
 
-int eggs_get_extents_reply(struct eggs_reader *r, u32 *extents)
+int eggs_get_extents_reply(struct eggs_reader *r, u32 *extents, struct wire_content_stamp *content)
 {
 	struct wire_shard_reply reply;
 
-	if (!EGGS_GET(r, shard_reply, extents, &reply))
+	if (!EGGS_GET(r, shard_reply, extents, &reply) ||
+	    eggs_inode_kind(reply.extents.content.version) != EGGS_FILE ||
+	    reply.extents.content.size > EGGS_FILE_BYTES_MAX)
 		return -EPROTO;
+	*content = reply.extents.content;
 	return eggs_enter_list(r, &reply.extents.extents, EGGS_LIST_ENTRIES_MAX, extents);
 }
 

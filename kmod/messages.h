@@ -107,8 +107,9 @@ void eggs_put_lookup(struct eggs_writer *w, u64 dir, const void *name, u32 len);
 void eggs_put_stat(struct eggs_writer *w, u64 inode);
 void eggs_put_list(struct eggs_writer *w, u64 dir, const struct eggs_cursor *after, u32 limit);
 void eggs_put_readlink(struct eggs_writer *w, u64 inode);
-/* @cookie is that of a file being written, 0 for all others. */
-void eggs_put_extents(struct eggs_writer *w, u64 inode, u64 offset, u32 limit, u64 cookie);
+/* @cookie is that of a file being written, else 0. @version is 0 for the current one. */
+void eggs_put_extents(struct eggs_writer *w, u64 inode, u64 offset, u32 limit, u64 cookie,
+		      u64 version);
 void eggs_put_getxattr(struct eggs_writer *w, u64 inode, const void *name, u32 len);
 void eggs_put_listxattrs(struct eggs_writer *w, u64 inode);
 /* Around the question of a shard. */
@@ -123,12 +124,13 @@ int eggs_get_pages(struct eggs_reader *r, u32 pages);
 /* Turns @r into a reader of the items of @list, which may have @most items. */
 int eggs_enter_list(struct eggs_reader *r, const struct eggs_list *list, u32 most, u32 *count);
 
+bool eggs_are_attributes(const struct wire_attributes *attributes);
 int eggs_get_dentry_reply(struct eggs_reader *r, struct eggs_dentry *dentry);
 int eggs_get_attributes_reply(struct eggs_reader *r, struct wire_attributes *attributes);
 int eggs_get_target_reply(struct eggs_reader *r, const u8 **target, u32 *len);
 int eggs_get_xattr_reply(struct eggs_reader *r, const u8 **value, u32 *len);
 /* These leave @r at the items and give their number. The functions below read one each. */
-int eggs_get_extents_reply(struct eggs_reader *r, u32 *extents);
+int eggs_get_extents_reply(struct eggs_reader *r, u32 *extents, struct wire_content_stamp *content);
 int eggs_get_xattrs_reply(struct eggs_reader *r, u32 *xattrs);
 /*
  * Checks all entries before the first is used. They have to come in order and behind @after: else a

@@ -5,7 +5,6 @@
  */
 #include <linux/fs.h>
 #include <linux/kdev_t.h>
-#include <linux/time64.h>
 
 #include "draft.h"
 
@@ -36,21 +35,7 @@ struct eggs_new_attributes eggsfs_new_attributes(const struct inode *dir, umode_
 static int enter(struct inode *dir, struct dentry *dentry, u64 number, u64 size,
 		 const struct eggs_new_attributes *new)
 {
-	s64 now = ktime_get_real_ns();
-	struct wire_attributes attributes = {
-		.inode = number,
-		.size = size,
-		.links = 1,
-		.mode = new->mode,
-		.uid = new->uid,
-		.gid = new->gid,
-		.mtime = now,
-		.ctime = now,
-		.atime = now,
-		.created = now,
-	};
-	struct inode *inode = eggsfs_iget(dir->i_sb, number, &attributes,
-					  eggsfs_changes(dir->i_sb));
+	struct inode *inode = eggsfs_new_inode(dir->i_sb, number, size, new);
 
 	eggsfs_expire(dir);
 	if (IS_ERR(inode)) {
@@ -125,7 +110,7 @@ int eggsfs_unlink(struct inode *dir, struct dentry *dentry)
 
 	if (!change)
 		return -ENOMEM;
-	err = eggsfs_draft_removed(dentry, &was_unknown);
+	err = eggsfs_draft_removed(d_inode(dentry), &was_unknown);
 	if (err) {
 		eggs_change_end(change);
 		return err;
@@ -181,10 +166,10 @@ int eggsfs_rename(eggs_idmap *idmap, struct inode *from_dir, struct dentry *from
 {
 	struct eggs_name source = eggsfs_name(from_dir, &from->d_name);
 	struct eggs_name target = eggsfs_name(to_dir, &to->d_name);
-	struct inode *replaced = d_inode(to);
+	struct inode *moved = d_inode(from), *replaced = d_inode(to);
 	enum eggs_replace replace = EGGS_REPLACE_FILES;
 	bool is_exchange = flags & RENAME_EXCHANGE;
-	int err = -ENOENT;
+	int err;
 
 	if (flags & ~(RENAME_NOREPLACE | RENAME_EXCHANGE))
 		return -EINVAL;
@@ -192,26 +177,29 @@ int eggsfs_rename(eggs_idmap *idmap, struct inode *from_dir, struct dentry *from
 		replace = EGGS_REPLACE_NEVER;
 	if (is_exchange)
 		replace = EGGS_REPLACE_EXCHANGE;
-	if (is_exchange && (eggsfs_draft_stat(from, NULL) || eggsfs_draft_stat(to, NULL)))
+	err = replaced ? eggsfs_draft_show_saved(replaced) : 0;
+	if (!err && is_exchange)
+		err = eggsfs_draft_show_saved(moved);
+	if (err)
+		return err;
+	if (is_exchange && (eggsfs_draft_stat(moved, NULL) || eggsfs_draft_stat(replaced, NULL)))
 		return -EBUSY;
-	/* A name that only this mount knows is changed here, unless it is published just now. */
-	if (eggsfs_draft_is_unknown(from))
-		err = eggsfs_draft_renamed(from, to_dir, &to->d_name, flags & RENAME_NOREPLACE);
+	err = eggsfs_draft_rename_unknown(moved, to_dir, &to->d_name, flags & RENAME_NOREPLACE);
 	if (err == -ENOENT) {
 		err = rename_anywhere(&eggsfs_of(from_dir->i_sb)->cluster, &source, &target,
 				      replace);
 		if (!err && !is_exchange)
-			eggsfs_draft_renamed(from, to_dir, &to->d_name, false);
+			eggsfs_draft_renamed(moved, to_dir, &to->d_name);
 	}
 	if (err)
 		return err;
 	if (replaced && !is_exchange) {
-		eggsfs_draft_replaced(to);
+		eggsfs_draft_replaced(replaced);
 		remove_name(to_dir, to);
 	}
 	eggsfs_expire(from_dir);
 	eggsfs_expire(to_dir);
-	eggsfs_expire(d_inode(from));
+	eggsfs_expire(moved);
 	from->d_time = jiffies;
 	to->d_time = jiffies;
 	return 0;
@@ -262,13 +250,17 @@ int eggsfs_create(struct inode *dir, struct dentry *dentry, umode_t mode)
 	return err ? err : enter(dir, dentry, number, 0, &new);
 }
 
-/* Who creates a file only to read it gets an empty one at once: mostly that is a lock. */
-static int create_to_read(struct inode *dir, struct dentry *dentry, struct file *file, umode_t mode)
+/*
+ * A program that creates a file to append to it gets an empty one at once, so that other hosts
+ * append to the same file. So does a program that only reads it: mostly that is a lock.
+ */
+static int create_at_once(struct inode *dir, struct dentry *dentry, struct file *file, umode_t mode)
 {
 	int err = eggsfs_create(dir, dentry, mode);
 
+	/* Another client has made it just now: the kernel looks again. */
 	if (err == -EEXIST && !(file->f_flags & O_EXCL))
-		return -ESTALE; /* by another client just now: the kernel looks again */
+		return -ESTALE;
 	if (err)
 		return err;
 	file->f_mode |= FMODE_CREATED;
@@ -290,8 +282,8 @@ int eggsfs_atomic_open(struct inode *dir, struct dentry *dentry, struct file *fi
 	}
 	if (!(flags & O_CREAT) || d_really_is_positive(dentry))
 		return finish_no_open(file, found);
-	if ((flags & O_ACCMODE) == O_RDONLY)
-		err = create_to_read(dir, dentry, file, mode);
+	if ((flags & O_ACCMODE) == O_RDONLY || (flags & O_APPEND))
+		err = create_at_once(dir, dentry, file, mode);
 	else
 		err = eggsfs_draft_create(dir, dentry, file, mode);
 	dput(found);
@@ -352,7 +344,10 @@ int eggsfs_link(struct dentry *from, struct inode *dir, struct dentry *dentry)
 	struct eggs_name source, target = eggsfs_name(dir, &dentry->d_name);
 	int err;
 
-	if (eggsfs_draft_stat(from, NULL))
+	err = eggsfs_draft_show_saved(inode);
+	if (err)
+		return err;
+	if (eggsfs_draft_is_unknown(inode))
 		return -EBUSY;
 	/* If another process renames the file meanwhile, the servers refuse. */
 	parent = dget_parent(from);

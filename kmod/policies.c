@@ -19,6 +19,8 @@ static const struct eggs_policies defaults = {
 	.stripe_bytes = MIB,
 	.has_inline = true,
 	.inline_bytes_max = 4096,
+	.has_edit = true,
+	.may_append = true,
 };
 
 /* Takes from @more what @all does not say yet. Returns whether it says everything now. */
@@ -40,7 +42,12 @@ static bool add_missing(struct eggs_policies *all, const struct eggs_policies *m
 		all->has_inline = more->has_inline;
 		all->inline_bytes_max = more->inline_bytes_max;
 	}
-	return all->row_count && all->has_flash && all->has_stripe && all->has_inline;
+	if (!all->has_edit) {
+		all->has_edit = more->has_edit;
+		all->may_append = more->may_append;
+	}
+	return all->row_count && all->has_flash && all->has_stripe && all->has_inline &&
+	       all->has_edit;
 }
 
 static bool find_known(struct eggsfs *fs, u64 dir, struct eggsfs_policy *found)

@@ -97,6 +97,12 @@ void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shar
 	wire_put_request_id(w, &v->id);
 }
 
+void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v)
+{
+	eggs_put_int(w, v->owner);
+	wire_put_option_u64(w, &v->answered);
+}
+
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v)
 {
 	eggs_put_int(w, v->kind);
@@ -105,6 +111,9 @@ void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_reque
 		break;
 	case wire_shard_request_is_change:
 		wire_put_shard_request_change(w, &v->change);
+		break;
+	case wire_shard_request_is_await_recall:
+		wire_put_recall_request(w, &v->await_recall);
 		break;
 	default:
 		w->bad = true;
@@ -166,11 +175,7 @@ void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard
 	eggs_put_int(w, v->offset);
 	eggs_put_int(w, v->limit);
 	wire_put_option_u64(w, &v->cookie);
-}
-
-void wire_put_shard_query_directory(struct eggs_writer *w, const struct wire_shard_query_directory *v)
-{
-	eggs_put_int(w, v->dir);
+	wire_put_option_u64(w, &v->version);
 }
 
 void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_shard_query_get_xattr *v)
@@ -182,6 +187,55 @@ void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_sha
 void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v)
 {
 	eggs_put_int(w, v->inode);
+}
+
+void wire_put_shard_query_directory_at_level(struct eggs_writer *w, const struct wire_shard_query_directory_at_level *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_int(w, v->level);
+}
+
+void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_lock_space_is_flock:
+		break;
+	case wire_lock_space_is_record:
+		break;
+	case wire_lock_space_is_turn:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_lock_kind(struct eggs_writer *w, const struct wire_lock_kind *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_lock_kind_is_shared:
+		break;
+	case wire_lock_kind_is_exclusive:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_lock_range(struct eggs_writer *w, const struct wire_lock_range *v)
+{
+	wire_put_lock_space(w, &v->space);
+	eggs_put_int(w, v->first);
+	eggs_put_int(w, v->last);
+	wire_put_lock_kind(w, &v->kind);
+}
+
+void wire_put_shard_query_test_lock(struct eggs_writer *w, const struct wire_shard_query_test_lock *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->client);
+	wire_put_lock_range(w, &v->wanted);
 }
 
 void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *v)
@@ -203,14 +257,17 @@ void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *
 	case wire_shard_query_is_extents:
 		wire_put_shard_query_extents(w, &v->extents);
 		break;
-	case wire_shard_query_is_directory:
-		wire_put_shard_query_directory(w, &v->directory);
-		break;
 	case wire_shard_query_is_get_xattr:
 		wire_put_shard_query_get_xattr(w, &v->get_xattr);
 		break;
 	case wire_shard_query_is_list_xattrs:
 		wire_put_shard_query_list_xattrs(w, &v->list_xattrs);
+		break;
+	case wire_shard_query_is_directory_at_level:
+		wire_put_shard_query_directory_at_level(w, &v->directory_at_level);
+		break;
+	case wire_shard_query_is_test_lock:
+		wire_put_shard_query_test_lock(w, &v->test_lock);
 		break;
 	default:
 		w->bad = true;
@@ -385,18 +442,25 @@ void wire_put_publish_target_name(struct eggs_writer *w, const struct wire_publi
 	wire_put_replace(w, &v->replace);
 }
 
+void wire_put_content_stamp(struct eggs_writer *w, const struct wire_content_stamp *v)
+{
+	eggs_put_int(w, v->version);
+	eggs_put_int(w, v->size);
+}
+
+void wire_put_option_content_stamp(struct eggs_writer *w, const struct wire_option_content_stamp *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_content_stamp(w, &v->value);
+}
+
 void wire_put_publish_target_version(struct eggs_writer *w, const struct wire_publish_target_version *v)
 {
 	eggs_put_int(w, v->dir);
 	eggs_put_bytes(w, v->name);
 	eggs_put_int(w, v->of);
-}
-
-void wire_put_publish_target_content(struct eggs_writer *w, const struct wire_publish_target_content *v)
-{
-	eggs_put_int(w, v->dir);
-	eggs_put_bytes(w, v->name);
-	eggs_put_int(w, v->of);
+	wire_put_option_content_stamp(w, &v->content);
 }
 
 void wire_put_publish_target(struct eggs_writer *w, const struct wire_publish_target *v)
@@ -408,9 +472,6 @@ void wire_put_publish_target(struct eggs_writer *w, const struct wire_publish_ta
 		break;
 	case wire_publish_target_is_version:
 		wire_put_publish_target_version(w, &v->version);
-		break;
-	case wire_publish_target_is_content:
-		wire_put_publish_target_content(w, &v->content);
 		break;
 	default:
 		w->bad = true;
@@ -582,6 +643,155 @@ void wire_put_remove_xattr(struct eggs_writer *w, const struct wire_remove_xattr
 	eggs_put_bytes(w, v->name);
 }
 
+void wire_put_list_lock_range(struct eggs_writer *w, const struct wire_list_lock_range *v)
+{
+	eggs_put_int(w, v->count);
+	for (u32 i = 0; i < v->count; i++)
+		wire_put_lock_range(w, &v->items[i]);
+}
+
+void wire_put_set_locks(struct eggs_writer *w, const struct wire_set_locks *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->client);
+	eggs_put_u8(w, v->continues);
+	wire_put_list_lock_range(w, &v->locks);
+}
+
+void wire_put_draft_fate(struct eggs_writer *w, const struct wire_draft_fate *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_draft_fate_is_show:
+		break;
+	case wire_draft_fate_is_set_aside:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_draft_access(struct eggs_writer *w, const struct wire_draft_access *v)
+{
+	eggs_put_int(w, v->cookie);
+	wire_put_draft_fate(w, &v->at_deadline);
+}
+
+void wire_put_option_draft_access(struct eggs_writer *w, const struct wire_option_draft_access *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_draft_access(w, &v->value);
+}
+
+void wire_put_new_content(struct eggs_writer *w, const struct wire_new_content *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	wire_put_last_content(w, &v->last);
+}
+
+void wire_put_content_change_extend(struct eggs_writer *w, const struct wire_content_change_extend *v)
+{
+	wire_put_content_stamp(w, &v->base);
+	eggs_put_int(w, v->start);
+	wire_put_new_content(w, &v->content);
+}
+
+void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+}
+
+void wire_put_keep_old(struct eggs_writer *w, const struct wire_keep_old *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_keep_old_is_always:
+		break;
+	case wire_keep_old_is_sometimes:
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_content_change_replace(struct eggs_writer *w, const struct wire_content_change_replace *v)
+{
+	wire_put_option_content_stamp(w, &v->base);
+	wire_put_new_content(w, &v->content);
+	wire_put_entry_name(w, &v->place);
+	wire_put_keep_old(w, &v->keep);
+}
+
+void wire_put_content_change(struct eggs_writer *w, const struct wire_content_change *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_content_change_is_append:
+		eggs_put_bytes(w, v->append);
+		break;
+	case wire_content_change_is_extend:
+		wire_put_content_change_extend(w, &v->extend);
+		break;
+	case wire_content_change_is_replace:
+		wire_put_content_change_replace(w, &v->replace);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_commit_content(struct eggs_writer *w, const struct wire_commit_content *v)
+{
+	eggs_put_int(w, v->file);
+	wire_put_option_draft_access(w, &v->draft);
+	eggs_put_int(w, v->client);
+	wire_put_content_change(w, &v->change);
+	wire_put_option_s64(w, &v->mtime);
+}
+
+void wire_put_draft_terms(struct eggs_writer *w, const struct wire_draft_terms *v)
+{
+	eggs_put_int(w, v->owner);
+	wire_put_entry_name(w, &v->place);
+	wire_put_option_u64(w, &v->replaces);
+	wire_put_draft_fate(w, &v->at_deadline);
+}
+
+void wire_put_save_draft(struct eggs_writer *w, const struct wire_save_draft *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	wire_put_new_content(w, &v->content);
+	wire_put_new_attributes(w, &v->attributes);
+	wire_put_option_s64(w, &v->ctime);
+	wire_put_draft_terms(w, &v->terms);
+}
+
+void wire_put_renew_draft(struct eggs_writer *w, const struct wire_renew_draft *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	wire_put_draft_terms(w, &v->terms);
+}
+
+void wire_put_option_entry_name(struct eggs_writer *w, const struct wire_option_entry_name *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_entry_name(w, &v->value);
+}
+
+void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v)
+{
+	eggs_put_int(w, v->file);
+	eggs_put_int(w, v->cookie);
+	wire_put_draft_fate(w, &v->fate);
+	wire_put_option_entry_name(w, &v->new_name);
+}
+
 void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change *v)
 {
 	eggs_put_int(w, v->kind);
@@ -640,6 +850,21 @@ void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change
 	case wire_shard_change_is_remove_xattr:
 		wire_put_remove_xattr(w, &v->remove_xattr);
 		break;
+	case wire_shard_change_is_set_locks:
+		wire_put_set_locks(w, &v->set_locks);
+		break;
+	case wire_shard_change_is_commit:
+		wire_put_commit_content(w, &v->commit);
+		break;
+	case wire_shard_change_is_save_draft:
+		wire_put_save_draft(w, &v->save_draft);
+		break;
+	case wire_shard_change_is_renew_draft:
+		wire_put_renew_draft(w, &v->renew_draft);
+		break;
+	case wire_shard_change_is_end_draft:
+		wire_put_end_draft(w, &v->end_draft);
+		break;
 	default:
 		w->bad = true;
 	}
@@ -660,12 +885,6 @@ void wire_put_cdc_request(struct eggs_writer *w, const struct wire_cdc_request *
 	default:
 		w->bad = true;
 	}
-}
-
-void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v)
-{
-	eggs_put_int(w, v->dir);
-	eggs_put_bytes(w, v->name);
 }
 
 void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct wire_cdc_operation_make_directory *v)
@@ -693,6 +912,12 @@ void wire_put_cdc_operation_link(struct eggs_writer *w, const struct wire_cdc_op
 	wire_put_entry_name(w, &v->target);
 }
 
+void wire_put_cdc_operation_set_aside(struct eggs_writer *w, const struct wire_cdc_operation_set_aside *v)
+{
+	eggs_put_int(w, v->file);
+	wire_put_entry_name(w, &v->place);
+}
+
 void wire_put_cdc_operation(struct eggs_writer *w, const struct wire_cdc_operation *v)
 {
 	eggs_put_int(w, v->kind);
@@ -708,6 +933,9 @@ void wire_put_cdc_operation(struct eggs_writer *w, const struct wire_cdc_operati
 		break;
 	case wire_cdc_operation_is_link:
 		wire_put_cdc_operation_link(w, &v->link);
+		break;
+	case wire_cdc_operation_is_set_aside:
+		wire_put_cdc_operation_set_aside(w, &v->set_aside);
 		break;
 	default:
 		w->bad = true;
@@ -916,6 +1144,7 @@ void wire_get_attributes(struct eggs_reader *r, struct wire_attributes *v)
 	v->ctime = eggs_get_signed(r);
 	v->atime = eggs_get_signed(r);
 	v->created = eggs_get_signed(r);
+	v->version = eggs_get_int(r, 64);
 }
 
 void wire_get_option_attributes(struct eggs_reader *r, struct wire_option_attributes *v)
@@ -1045,10 +1274,17 @@ void wire_get_list_extent(struct eggs_reader *r, struct eggs_list *v)
 	v->items.end = r->at;
 }
 
+void wire_get_content_stamp(struct eggs_reader *r, struct wire_content_stamp *v)
+{
+	v->version = eggs_get_int(r, 64);
+	v->size = eggs_get_int(r, 64);
+}
+
 void wire_get_shard_reply_extents(struct eggs_reader *r, struct wire_shard_reply_extents *v)
 {
 	wire_get_list_extent(r, &v->extents);
 	v->more = eggs_get_bool(r);
+	wire_get_content_stamp(r, &v->content);
 }
 
 void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v)
@@ -1108,7 +1344,17 @@ void wire_get_age_policy(struct eggs_reader *r, struct wire_age_policy *v)
 
 void wire_get_edit_policy(struct eggs_reader *r, struct wire_edit_policy *v)
 {
-	v->allowed = eggs_get_bool(r);
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_edit_policy_is_off:
+		break;
+	case wire_edit_policy_is_append:
+		break;
+	case wire_edit_policy_is_on:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
 }
 
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
@@ -1228,6 +1474,55 @@ void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v)
 	v->items.end = r->at;
 }
 
+void wire_get_committed_file(struct eggs_reader *r, struct wire_committed_file *v)
+{
+	wire_get_attributes(r, &v->attributes);
+	wire_get_option_u64(r, &v->away);
+}
+
+void wire_get_lock_space(struct eggs_reader *r, struct wire_lock_space *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_lock_space_is_flock:
+		break;
+	case wire_lock_space_is_record:
+		break;
+	case wire_lock_space_is_turn:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_lock_kind(struct eggs_reader *r, struct wire_lock_kind *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_lock_kind_is_shared:
+		break;
+	case wire_lock_kind_is_exclusive:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
+void wire_get_lock_range(struct eggs_reader *r, struct wire_lock_range *v)
+{
+	wire_get_lock_space(r, &v->space);
+	v->first = eggs_get_int(r, 64);
+	v->last = eggs_get_int(r, 64);
+	wire_get_lock_kind(r, &v->kind);
+}
+
+void wire_get_option_lock_range(struct eggs_reader *r, struct wire_option_lock_range *v)
+{
+	v->is_some = eggs_get_bool(r);
+	if (v->is_some)
+		wire_get_lock_range(r, &v->value);
+}
+
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1266,6 +1561,15 @@ void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v)
 		break;
 	case wire_shard_reply_is_xattrs:
 		wire_get_list_xattr(r, &v->xattrs);
+		break;
+	case wire_shard_reply_is_committed:
+		wire_get_committed_file(r, &v->committed);
+		break;
+	case wire_shard_reply_is_lock_conflict:
+		wire_get_option_lock_range(r, &v->lock_conflict);
+		break;
+	case wire_shard_reply_is_recall:
+		wire_get_option_u64(r, &v->recall);
 		break;
 	default:
 		eggs_reader_fail(r);

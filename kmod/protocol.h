@@ -17,6 +17,11 @@
 #define EGGS_LIST_ENTRIES_MAX 4096U
 #define EGGS_XATTRS_MAX 128U
 #define EGGS_XATTR_VALUE_BYTES_MAX 65536U
+#define EGGS_TAIL_BYTES_MAX 65536U
+#define EGGS_DRAFT_RENEW_MS 3000U
+#define EGGS_LOCK_RENEW_MS 10000U
+#define EGGS_LOCK_RANGES_MAX 256U
+#define EGGS_PROTOCOL_VERSION 3U
 
 enum {
 	wire_peer_role_is_client = 0,
@@ -144,13 +149,19 @@ struct wire_shard_request_change {
 };
 void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v);
 
+struct wire_recall_request {
+	u64 owner;
+	struct wire_option_u64 answered;
+};
+void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v);
+
 enum {
 	wire_shard_request_is_query = 0,
 	wire_shard_request_is_change = 1,
 	wire_shard_request_is_query_any = 2,
 	wire_shard_request_is_change_for = 3,
 	wire_shard_request_is_lease = 4,
-	wire_shard_request_is_hold_name = 5,
+	wire_shard_request_is_await_recall = 5,
 	wire_shard_request_is_query_placed = 6,
 	wire_shard_request_is_change_placed = 7,
 };
@@ -159,6 +170,7 @@ struct wire_shard_request {
 	u32 kind;
 	union {
 		struct wire_shard_request_change change;
+		struct wire_recall_request await_recall;
 	};
 };
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v);
@@ -215,13 +227,9 @@ struct wire_shard_query_extents {
 	u64 offset;
 	u32 limit;
 	struct wire_option_u64 cookie;
+	struct wire_option_u64 version;
 };
 void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard_query_extents *v);
-
-struct wire_shard_query_directory {
-	u64 dir;
-};
-void wire_put_shard_query_directory(struct eggs_writer *w, const struct wire_shard_query_directory *v);
 
 struct wire_shard_query_get_xattr {
 	u64 inode;
@@ -233,6 +241,48 @@ struct wire_shard_query_list_xattrs {
 	u64 inode;
 };
 void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v);
+
+struct wire_shard_query_directory_at_level {
+	u64 dir;
+	u32 level;
+};
+void wire_put_shard_query_directory_at_level(struct eggs_writer *w, const struct wire_shard_query_directory_at_level *v);
+
+enum {
+	wire_lock_space_is_flock = 0,
+	wire_lock_space_is_record = 1,
+	wire_lock_space_is_turn = 2,
+};
+
+struct wire_lock_space {
+	u32 kind;
+};
+void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v);
+
+enum {
+	wire_lock_kind_is_shared = 0,
+	wire_lock_kind_is_exclusive = 1,
+};
+
+struct wire_lock_kind {
+	u32 kind;
+};
+void wire_put_lock_kind(struct eggs_writer *w, const struct wire_lock_kind *v);
+
+struct wire_lock_range {
+	struct wire_lock_space space;
+	u64 first;
+	u64 last;
+	struct wire_lock_kind kind;
+};
+void wire_put_lock_range(struct eggs_writer *w, const struct wire_lock_range *v);
+
+struct wire_shard_query_test_lock {
+	u64 file;
+	u64 client;
+	struct wire_lock_range wanted;
+};
+void wire_put_shard_query_test_lock(struct eggs_writer *w, const struct wire_shard_query_test_lock *v);
 
 enum {
 	wire_shard_query_is_lookup = 0,
@@ -255,6 +305,7 @@ enum {
 	wire_shard_query_is_tree = 17,
 	wire_shard_query_is_audit_trees = 18,
 	wire_shard_query_is_directory_at_level = 19,
+	wire_shard_query_is_test_lock = 20,
 };
 
 struct wire_shard_query {
@@ -265,9 +316,10 @@ struct wire_shard_query {
 		struct wire_shard_query_list list;
 		struct wire_shard_query_read_link read_link;
 		struct wire_shard_query_extents extents;
-		struct wire_shard_query_directory directory;
 		struct wire_shard_query_get_xattr get_xattr;
 		struct wire_shard_query_list_xattrs list_xattrs;
+		struct wire_shard_query_directory_at_level directory_at_level;
+		struct wire_shard_query_test_lock test_lock;
 	};
 };
 void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *v);
@@ -426,24 +478,29 @@ struct wire_publish_target_name {
 };
 void wire_put_publish_target_name(struct eggs_writer *w, const struct wire_publish_target_name *v);
 
+struct wire_content_stamp {
+	u64 version;
+	u64 size;
+};
+void wire_put_content_stamp(struct eggs_writer *w, const struct wire_content_stamp *v);
+
+struct wire_option_content_stamp {
+	bool is_some;
+	struct wire_content_stamp value;
+};
+void wire_put_option_content_stamp(struct eggs_writer *w, const struct wire_option_content_stamp *v);
+
 struct wire_publish_target_version {
 	u64 dir;
 	struct eggs_bytes name;
 	u64 of;
+	struct wire_option_content_stamp content;
 };
 void wire_put_publish_target_version(struct eggs_writer *w, const struct wire_publish_target_version *v);
-
-struct wire_publish_target_content {
-	u64 dir;
-	struct eggs_bytes name;
-	u64 of;
-};
-void wire_put_publish_target_content(struct eggs_writer *w, const struct wire_publish_target_content *v);
 
 enum {
 	wire_publish_target_is_name = 0,
 	wire_publish_target_is_version = 1,
-	wire_publish_target_is_content = 2,
 };
 
 struct wire_publish_target {
@@ -451,7 +508,6 @@ struct wire_publish_target {
 	union {
 		struct wire_publish_target_name name;
 		struct wire_publish_target_version version;
-		struct wire_publish_target_content content;
 	};
 };
 void wire_put_publish_target(struct eggs_writer *w, const struct wire_publish_target *v);
@@ -613,6 +669,144 @@ struct wire_remove_xattr {
 };
 void wire_put_remove_xattr(struct eggs_writer *w, const struct wire_remove_xattr *v);
 
+struct wire_list_lock_range {
+	const struct wire_lock_range *items;
+	u32 count;
+};
+void wire_put_list_lock_range(struct eggs_writer *w, const struct wire_list_lock_range *v);
+
+struct wire_set_locks {
+	u64 file;
+	u64 client;
+	bool continues;
+	struct wire_list_lock_range locks;
+};
+void wire_put_set_locks(struct eggs_writer *w, const struct wire_set_locks *v);
+
+enum {
+	wire_draft_fate_is_show = 0,
+	wire_draft_fate_is_set_aside = 1,
+};
+
+struct wire_draft_fate {
+	u32 kind;
+};
+void wire_put_draft_fate(struct eggs_writer *w, const struct wire_draft_fate *v);
+
+struct wire_draft_access {
+	u64 cookie;
+	struct wire_draft_fate at_deadline;
+};
+void wire_put_draft_access(struct eggs_writer *w, const struct wire_draft_access *v);
+
+struct wire_option_draft_access {
+	bool is_some;
+	struct wire_draft_access value;
+};
+void wire_put_option_draft_access(struct eggs_writer *w, const struct wire_option_draft_access *v);
+
+struct wire_new_content {
+	u64 file;
+	u64 cookie;
+	struct wire_last_content last;
+};
+void wire_put_new_content(struct eggs_writer *w, const struct wire_new_content *v);
+
+struct wire_content_change_extend {
+	struct wire_content_stamp base;
+	u64 start;
+	struct wire_new_content content;
+};
+void wire_put_content_change_extend(struct eggs_writer *w, const struct wire_content_change_extend *v);
+
+struct wire_entry_name {
+	u64 dir;
+	struct eggs_bytes name;
+};
+void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v);
+
+enum {
+	wire_keep_old_is_always = 0,
+	wire_keep_old_is_sometimes = 1,
+};
+
+struct wire_keep_old {
+	u32 kind;
+};
+void wire_put_keep_old(struct eggs_writer *w, const struct wire_keep_old *v);
+
+struct wire_content_change_replace {
+	struct wire_option_content_stamp base;
+	struct wire_new_content content;
+	struct wire_entry_name place;
+	struct wire_keep_old keep;
+};
+void wire_put_content_change_replace(struct eggs_writer *w, const struct wire_content_change_replace *v);
+
+enum {
+	wire_content_change_is_append = 0,
+	wire_content_change_is_extend = 1,
+	wire_content_change_is_replace = 2,
+};
+
+struct wire_content_change {
+	u32 kind;
+	union {
+		struct eggs_bytes append;
+		struct wire_content_change_extend extend;
+		struct wire_content_change_replace replace;
+	};
+};
+void wire_put_content_change(struct eggs_writer *w, const struct wire_content_change *v);
+
+struct wire_commit_content {
+	u64 file;
+	struct wire_option_draft_access draft;
+	u64 client;
+	struct wire_content_change change;
+	struct wire_option_s64 mtime;
+};
+void wire_put_commit_content(struct eggs_writer *w, const struct wire_commit_content *v);
+
+struct wire_draft_terms {
+	u64 owner;
+	struct wire_entry_name place;
+	struct wire_option_u64 replaces;
+	struct wire_draft_fate at_deadline;
+};
+void wire_put_draft_terms(struct eggs_writer *w, const struct wire_draft_terms *v);
+
+struct wire_save_draft {
+	u64 file;
+	u64 cookie;
+	struct wire_new_content content;
+	struct wire_new_attributes attributes;
+	struct wire_option_s64 ctime;
+	struct wire_draft_terms terms;
+};
+void wire_put_save_draft(struct eggs_writer *w, const struct wire_save_draft *v);
+
+struct wire_renew_draft {
+	u64 file;
+	u64 cookie;
+	struct wire_draft_terms terms;
+};
+void wire_put_renew_draft(struct eggs_writer *w, const struct wire_renew_draft *v);
+
+struct wire_option_entry_name {
+	bool is_some;
+	struct wire_entry_name value;
+};
+void wire_put_option_entry_name(struct eggs_writer *w, const struct wire_option_entry_name *v);
+
+struct wire_end_draft {
+	u64 file;
+	u64 cookie;
+	struct wire_draft_fate fate;
+	struct wire_option_entry_name new_name;
+};
+void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v);
+
 enum {
 	wire_shard_change_is_create_transient = 0,
 	wire_shard_change_is_add_inline = 1,
@@ -665,7 +859,13 @@ enum {
 	wire_shard_change_is_report_references = 48,
 	wire_shard_change_is_settle_references = 49,
 	wire_shard_change_is_assign_to_hdd = 50,
-	wire_shard_change_is_lock_name = 51,
+	wire_shard_change_is_set_locks = 51,
+	wire_shard_change_is_commit = 52,
+	wire_shard_change_is_save_draft = 53,
+	wire_shard_change_is_renew_draft = 54,
+	wire_shard_change_is_end_draft = 55,
+	wire_shard_change_is_watch_files = 56,
+	wire_shard_change_is_settle_abandoned = 57,
 };
 
 struct wire_shard_change {
@@ -689,6 +889,11 @@ struct wire_shard_change {
 		struct wire_reserve_name reserve_name;
 		struct wire_set_xattr set_xattr;
 		struct wire_remove_xattr remove_xattr;
+		struct wire_set_locks set_locks;
+		struct wire_commit_content commit;
+		struct wire_save_draft save_draft;
+		struct wire_renew_draft renew_draft;
+		struct wire_end_draft end_draft;
 	};
 };
 void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change *v);
@@ -712,12 +917,6 @@ struct wire_cdc_request {
 	};
 };
 void wire_put_cdc_request(struct eggs_writer *w, const struct wire_cdc_request *v);
-
-struct wire_entry_name {
-	u64 dir;
-	struct eggs_bytes name;
-};
-void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v);
 
 struct wire_cdc_operation_make_directory {
 	struct wire_entry_name entry;
@@ -744,12 +943,19 @@ struct wire_cdc_operation_link {
 };
 void wire_put_cdc_operation_link(struct eggs_writer *w, const struct wire_cdc_operation_link *v);
 
+struct wire_cdc_operation_set_aside {
+	u64 file;
+	struct wire_entry_name place;
+};
+void wire_put_cdc_operation_set_aside(struct eggs_writer *w, const struct wire_cdc_operation_set_aside *v);
+
 enum {
 	wire_cdc_operation_is_make_directory = 0,
 	wire_cdc_operation_is_remove_directory = 1,
 	wire_cdc_operation_is_rename = 2,
 	wire_cdc_operation_is_undelete_directory = 3,
 	wire_cdc_operation_is_link = 4,
+	wire_cdc_operation_is_set_aside = 5,
 };
 
 struct wire_cdc_operation {
@@ -759,6 +965,7 @@ struct wire_cdc_operation {
 		struct wire_cdc_operation_remove_directory remove_directory;
 		struct wire_cdc_operation_rename rename;
 		struct wire_cdc_operation_link link;
+		struct wire_cdc_operation_set_aside set_aside;
 	};
 };
 void wire_put_cdc_operation(struct eggs_writer *w, const struct wire_cdc_operation *v);
@@ -910,6 +1117,7 @@ struct wire_attributes {
 	s64 ctime;
 	s64 atime;
 	s64 created;
+	u64 version;
 };
 void wire_get_attributes(struct eggs_reader *r, struct wire_attributes *v);
 
@@ -991,10 +1199,12 @@ struct wire_extent {
 };
 void wire_get_extent(struct eggs_reader *r, struct wire_extent *v);
 void wire_get_list_extent(struct eggs_reader *r, struct eggs_list *v);
+void wire_get_content_stamp(struct eggs_reader *r, struct wire_content_stamp *v);
 
 struct wire_shard_reply_extents {
 	struct eggs_list extents;
 	bool more;
+	struct wire_content_stamp content;
 };
 void wire_get_shard_reply_extents(struct eggs_reader *r, struct wire_shard_reply_extents *v);
 void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v);
@@ -1037,8 +1247,14 @@ struct wire_age_policy {
 };
 void wire_get_age_policy(struct eggs_reader *r, struct wire_age_policy *v);
 
+enum {
+	wire_edit_policy_is_off = 0,
+	wire_edit_policy_is_append = 1,
+	wire_edit_policy_is_on = 2,
+};
+
 struct wire_edit_policy {
-	bool allowed;
+	u32 kind;
 };
 void wire_get_edit_policy(struct eggs_reader *r, struct wire_edit_policy *v);
 
@@ -1106,6 +1322,21 @@ struct wire_xattr {
 void wire_get_xattr(struct eggs_reader *r, struct wire_xattr *v);
 void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v);
 
+struct wire_committed_file {
+	struct wire_attributes attributes;
+	struct wire_option_u64 away;
+};
+void wire_get_committed_file(struct eggs_reader *r, struct wire_committed_file *v);
+void wire_get_lock_space(struct eggs_reader *r, struct wire_lock_space *v);
+void wire_get_lock_kind(struct eggs_reader *r, struct wire_lock_kind *v);
+void wire_get_lock_range(struct eggs_reader *r, struct wire_lock_range *v);
+
+struct wire_option_lock_range {
+	bool is_some;
+	struct wire_lock_range value;
+};
+void wire_get_option_lock_range(struct eggs_reader *r, struct wire_option_lock_range *v);
+
 enum {
 	wire_shard_reply_is_done = 0,
 	wire_shard_reply_is_dentry = 1,
@@ -1135,6 +1366,10 @@ enum {
 	wire_shard_reply_is_tree_audit = 25,
 	wire_shard_reply_is_shared = 26,
 	wire_shard_reply_is_leased = 27,
+	wire_shard_reply_is_committed = 28,
+	wire_shard_reply_is_lock_conflict = 29,
+	wire_shard_reply_is_recall = 30,
+	wire_shard_reply_is_watched = 31,
 };
 
 struct wire_shard_reply {
@@ -1151,6 +1386,9 @@ struct wire_shard_reply {
 		struct eggs_list reserved;
 		struct eggs_bytes xattr;
 		struct eggs_list xattrs;
+		struct wire_committed_file committed;
+		struct wire_option_lock_range lock_conflict;
+		struct wire_option_u64 recall;
 	};
 };
 void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v);

@@ -68,11 +68,10 @@ static u32 block_pages(const struct eggs_new_extent *extent)
 
 /* The pages of a data block: those of the file, and zeros behind its end. */
 static struct eggs_payload *data_block(const struct eggs_new_extent *extent, struct xarray *pages,
-				       u8 index)
+				       u64 first, u8 index)
 {
 	u32 cell_pages = extent->cell_bytes / EGGS_PAGE_BYTES;
 	struct eggs_payload *payload = eggs_payload_new(block_pages(extent));
-	u64 first = extent->offset / EGGS_PAGE_BYTES;
 	u64 end = first + DIV_ROUND_UP_ULL(extent->size, EGGS_PAGE_BYTES);
 	u32 at;
 
@@ -145,7 +144,7 @@ static u64 sum_of(const struct eggs_payload *payload)
 }
 
 /* With one data block, all others are copies. */
-static int encode(struct store *store, struct xarray *pages)
+static int encode(struct store *store, struct xarray *pages, u64 first)
 {
 	struct eggs_new_extent *extent = &store->extent;
 	unsigned int i;
@@ -159,7 +158,7 @@ static int encode(struct store *store, struct xarray *pages)
 			extent->sums[i] = extent->sums[0];
 			continue;
 		}
-		shipment->payload = i < extent->data ? data_block(extent, pages, i) :
+		shipment->payload = i < extent->data ? data_block(extent, pages, first, i) :
 						       parity_block(store, i);
 		if (!shipment->payload)
 			return -ENOMEM;
@@ -438,7 +437,8 @@ static int run(struct store *store)
 }
 
 int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *transient,
-		 const struct eggs_policies *policies, u64 offset, struct xarray *pages, u64 size)
+		 const struct eggs_policies *policies, u64 offset, struct xarray *pages, u64 first,
+		 u64 size)
 {
 	struct store *store = kzalloc(sizeof(*store), GFP_KERNEL);
 	unsigned int i;
@@ -452,7 +452,7 @@ int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *tran
 	store->extent.size = size;
 	lay_out(&store->extent, policies);
 	store->blocks = store->extent.data + store->extent.parity;
-	err = encode(store, pages);
+	err = encode(store, pages, first);
 	if (!err)
 		err = run(store);
 	for (i = 0; i < store->blocks; i++) {

@@ -34,7 +34,10 @@ static struct inode *eggsfs_alloc_inode(struct super_block *sb)
 		return NULL;
 	inode->extent_count = 0;
 	inode->draft = NULL;
-	inode->cookie = 0;
+	inode->locks = NULL;
+	inode->stamp = (struct wire_content_stamp){};
+	inode->is_renumbered = false;
+	atomic_set(&inode->opens, 0);
 	atomic_set(&inode->drafts, 0);
 	inode->created = 0;
 	inode->asked = jiffies;
@@ -55,6 +58,7 @@ static void eggsfs_evict_inode(struct inode *inode)
 	truncate_inode_pages_final(&inode->i_data);
 	clear_inode(inode);
 	eggsfs_forget_extents(inode);
+	kfree(eggsfs_inode_of(inode)->locks);
 }
 
 static int eggsfs_statfs(struct dentry *dentry, struct kstatfs *stat)
@@ -253,12 +257,14 @@ static void free_fs(struct eggsfs *fs)
 		destroy_workqueue(fs->readers);
 	if (fs->later)
 		destroy_workqueue(fs->later); /* does what is left */
+	if (fs->errands)
+		destroy_workqueue(fs->errands);
 	eggs_cluster_destroy(&fs->cluster);
 	for (i = 0; i < fs->cluster.registry_count; i++)
 		kfree(fs->registries[i]);
 	kfree(fs->secret_file);
 	put_net(fs->net);
-	kfree(fs);
+	kvfree(fs);
 }
 
 static void eggsfs_free_context(struct fs_context *fc)
@@ -275,15 +281,17 @@ static const struct fs_context_operations context_operations = {
 
 static int eggsfs_init_context(struct fs_context *fc)
 {
-	struct eggsfs *fs = kzalloc(sizeof(*fs), GFP_KERNEL);
+	struct eggsfs *fs = kvzalloc(sizeof(*fs), GFP_KERNEL);
 
 	if (!fs)
 		return -ENOMEM;
 	spin_lock_init(&fs->policy_lock);
+	eggsfs_init_recalls(fs);
 	fs->net = get_net(fc->net_ns);
 	fs->readers = alloc_workqueue("eggsfs-read", WQ_UNBOUND | WQ_MEM_RECLAIM, READERS_MAX);
 	fs->later = alloc_workqueue("eggsfs-later", WQ_UNBOUND, 0);
-	if (!fs->readers || !fs->later) {
+	fs->errands = alloc_workqueue("eggsfs-errands", WQ_UNBOUND, 2 * EGGS_SHARDS);
+	if (!fs->readers || !fs->later || !fs->errands) {
 		free_fs(fs);
 		return -ENOMEM;
 	}
@@ -297,7 +305,7 @@ static void eggsfs_kill_sb(struct super_block *sb)
 	struct eggsfs *fs = eggsfs_of(sb);
 
 	if (fs)
-		flush_workqueue(fs->later); /* drafts that are over may still hold inodes */
+		flush_workqueue(fs->later); /* ending drafts and locks may still hold inodes */
 	kill_anon_super(sb);
 	free_fs(fs);
 }
@@ -316,6 +324,7 @@ static void init_once(void *object)
 	struct eggsfs_inode *inode = object;
 
 	spin_lock_init(&inode->lock);
+	init_rwsem(&inode->growing);
 	INIT_LIST_HEAD(&inode->extents);
 	inode_init_once(&inode->vfs);
 }

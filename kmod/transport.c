@@ -195,7 +195,7 @@ static int shake_hands(struct eggs_transport *transport, struct eggs_connection 
 		return err;
 	eggs_reader_init(&r, answer, len);
 	err = eggs_get_challenge(&r, &challenge);
-	if (err || challenge.version != 1)
+	if (err || challenge.version != EGGS_PROTOCOL_VERSION)
 		return -EPROTO;
 	err = prove(transport, "eggsfs hello v1 accepting", nonce, challenge.nonce, proof);
 	if (err)

@@ -5,7 +5,7 @@
  * XXH64 is written out here, from the published algorithm: the kernel builds its own only if some
  * other part of it selects it.
  */
-#include "wire.h"
+#include "protocol.h"
 
 #define PRIME_1 0x9e3779b185ebca87ULL
 #define PRIME_2 0xc2b2ae3d27d4eb4fULL
@@ -13,7 +13,6 @@
 #define PRIME_4 0x85ebca77c2b2ae63ULL
 #define PRIME_5 0x27d4eb2f165667c5ULL
 
-#define VERSION 1
 #define FLAG_ANSWER 1
 
 static inline u64 rotate(u64 value, unsigned int by)
@@ -115,7 +114,7 @@ u64 eggs_page_sum(u64 block, u32 page, const void *bytes)
 void eggs_header_encode(const struct eggs_header *header, u8 *out)
 {
 	memcpy(out, "EGG1", 4);
-	out[4] = VERSION;
+	out[4] = EGGS_PROTOCOL_VERSION;
 	out[5] = header->answer ? FLAG_ANSWER : 0;
 	put_unaligned_le16(header->kind, out + 6);
 	put_unaligned_le64(header->request, out + 8);
@@ -127,7 +126,8 @@ void eggs_header_encode(const struct eggs_header *header, u8 *out)
 
 int eggs_header_decode(const u8 *bytes, struct eggs_header *header)
 {
-	if (memcmp(bytes, "EGG1", 4) || bytes[4] != VERSION || bytes[5] > FLAG_ANSWER)
+	if (memcmp(bytes, "EGG1", 4) || bytes[4] != EGGS_PROTOCOL_VERSION ||
+	    bytes[5] > FLAG_ANSWER)
 		return -EPROTO;
 	if (get_unaligned_le32(bytes + 28) != (u32)eggs_xxh64(bytes, 28, 0))
 		return -EPROTO;

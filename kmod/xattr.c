@@ -80,7 +80,7 @@ static int set_on(struct eggsfs *fs, u64 inode, const u8 *name, u32 name_len, co
 	return eggs_change_done(&fs->cluster, inode, change);
 }
 
-/* For the next version of a file. */
+/* For a new file that is written once more. */
 int eggsfs_copy_xattrs(struct eggsfs *fs, u64 from, u64 to)
 {
 	u32 count, i, name_len, value_len;

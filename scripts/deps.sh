@@ -60,6 +60,7 @@ for part in "$@"; do
         need rclone rclone
         need promtool prometheus
         need_crate pjdfstest 0.2.2
+        need_crate fsx 0.3.2
         ;;
     fuzz)
         need_crate cargo-fuzz 0.13.2
@@ -98,6 +99,7 @@ for part in "$@"; do
         need aria2c aria2
         need borg borgbackup
         need ffmpeg ffmpeg
+        need fio fio
         need gcc gcc
         need git git
         need npm npm

@@ -1,19 +1,21 @@
-"""A cluster with two mounts, which goes when the tools are done."""
+"""A cluster with a mount, which goes when the tools are done."""
 import contextlib
+import os
 import socket
 import subprocess
 import tempfile
-import time
 from pathlib import Path
+
+from table import POLICIES
 
 PORTS = 8  # replicas of the registry and their dashboards take the next ones
 
 
 @contextlib.contextmanager
-def mounts(options):
-    """An ordinary mount and one with --edit; `None` where eggsfuse does not know that option."""
+def folders(options):
+    """A folder on the mount for each policy."""
     if options.mount:
-        yield options.mount, options.edit_mount
+        yield [options.mount / policy for policy in POLICIES]
         return
     with tempfile.TemporaryDirectory(prefix='eggs-applications-') as place, contextlib.ExitStack() as stack:
         place = Path(place)
@@ -22,28 +24,16 @@ def mounts(options):
         ports = f'--registry-port={registry}', f'--http-port={http}'
         stack.callback(subprocess.run, [*eggsrun, 'stop'], check=True)
         subprocess.run([*eggsrun, *ports, '--daemon'], check=True, stdout=subprocess.DEVNULL)
-        yield place / 'cluster/mnt', edit_mount(options, place, registry, stack)
+        access = {'EGGS_REGISTRY': f'127.0.0.1:{registry}', 'EGGS_SECRET_FILE': str(place / 'cluster/secret/client')}
+        for policy in POLICIES:
+            for words in ['mkdir', f'/{policy}'], ['policy', 'set', f'/{policy}', 'edit', policy]:
+                subprocess.run([program(options, 'eggscli'), *words], env=os.environ | access, check=True,
+                               stdout=subprocess.DEVNULL)
+        yield [place / 'cluster/mnt' / policy for policy in POLICIES]
 
 
 def program(options, name):
     return options.programs / name if options.programs else name
-
-
-def edit_mount(options, place, registry, stack):
-    eggsfuse = program(options, 'eggsfuse')
-    if '--edit' not in subprocess.run([eggsfuse, '--help'], capture_output=True, text=True).stdout:
-        return None
-    point, ready = place / 'edit', place / 'ready'
-    point.mkdir()
-    words = '--edit', f'--registry=127.0.0.1:{registry}', '--secret-file', place / 'cluster/secret/client'
-    mount = subprocess.Popen([eggsfuse, *words, '--mount', point, '--ready-file', ready])
-    stack.callback(mount.wait)
-    stack.callback(mount.terminate)
-    while not ready.exists():
-        if mount.poll() is not None:
-            raise SystemExit('eggsfuse --edit has ended')
-        time.sleep(0.05)
-    return point
 
 
 def free_port(begin):

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Runs the tools of the field on the mount and writes docs/use/applications.md.
 
-Each tool creates files, appends to them or updates them, and reads them back, on an ordinary mount and on one with
-`eggsfuse --edit`. Fails if anything that worked according to the table does not work any more.
+Each tool creates files, appends to them or updates them, and reads them back, under the policies `edit append` and
+`edit on`. Fails if anything that worked according to the table does not work any more.
 """
 import argparse
+import shutil
 import sys
 import tempfile
 from pathlib import Path
@@ -30,8 +31,7 @@ def arguments():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument('--tools', type=tool_names, default=list(TOOLS),
                         help='some of them, separated by commas')
-    parser.add_argument('--mount', type=Path, help='an ordinary mount; without it a cluster is started')
-    parser.add_argument('--edit-mount', type=Path, help='a mount with --edit')
+    parser.add_argument('--mount', type=Path, help='has the folders `append` and `on`, with those policies; without it a cluster is started')
     parser.add_argument('--programs', type=Path, help='folder with eggsrun and the other programs')
     parser.add_argument('--python', type=Path, help='an interpreter that finds the libraries; nothing is installed then')
     parser.add_argument('--check', action='store_true', help='compare with the table and leave it as it is')
@@ -41,11 +41,14 @@ def arguments():
 def main():
     options = arguments()
     python = options.python or packages.install()
-    with cluster.mounts(options) as (plain, edit), tempfile.TemporaryDirectory(prefix='eggs-applications-') as local:
+    with cluster.folders(options) as folders, tempfile.TemporaryDirectory(prefix='eggs-applications-') as local:
         rows = {}
         for name in options.tools:
+            if TOOLS[name].needs_micromamba and not shutil.which('micromamba'):
+                print(f'skipped: {name} needs micromamba')
+                continue
             trial = Trial(name, python, Path(local))
-            rows[name] = trial.row(plain, edit)
+            rows[name] = trial.row(folders)
             print(' | '.join([name, *rows[name]]), flush=True)
     known = table.read(TABLE)
     worse = list(table.worse(known, rows))

@@ -1,19 +1,30 @@
 """The table in docs/use/applications.md: written here, never by hand."""
 
-COLUMNS = 'tool', 'version', 'create', 'append or update', 'read back', 'all three with `--edit`'
+POLICIES = 'append', 'on'
+COLUMNS = 'tool', 'version', '`append` (default)', '`on`'
 HEAD = """# Applications
 
-What the tools of the field do on the mount. `make applications` installs them, runs them and writes this page.
+What the tools of the field do on the mount, under two values of the policy [`edit`](mount.md#change-files).
+`make applications` installs them, runs them and writes this page.
 
-*Append or update* changes files that exist. An ordinary mount refuses that (`Read-only file system`) unless the tool
-writes a new file in place of the old one; `eggsfuse --edit` lets tools edit. *Read back* compares the values, after a
-refused update with those from before. A `-` was not tried.
+Each tool creates files, updates them, and reads the values back. A cell says `yes`, or names each step that failed.
+After a refused update, the tool reads the values from before.
 
 """
 
 
 def line(cells):
     return f'| {" | ".join(cells)} |\n'
+
+
+def cell(failures):
+    """`failures` has the reason for each step that failed."""
+    return '; '.join(f'{step}: {reason}' for step, reason in failures.items()) or 'yes'
+
+
+def failed_steps(text):
+    steps = {step for step in ('create', 'update', 'read') if f'; {step}: ' in f'; {text}'}
+    return {'create', 'update', 'read'} if 'create' in steps else steps
 
 
 def read(path):
@@ -30,8 +41,8 @@ def write(path, rows):
 
 
 def worse(before, now):
-    """What worked before and does not now. A `-` was not tried: for want of a mount, or after a failure that is told."""
+    """The cells in which a step fails that worked before."""
     for name, cells in now.items():
-        for column, old, new in zip(COLUMNS[2:], before.get(name, [])[1:], cells[1:]):
-            if old == 'yes' and new not in ('yes', '-'):
-                yield f'{name}, {column}: {new}'
+        for policy, old, new in zip(POLICIES, before.get(name, [])[1:], cells[1:]):
+            if failed_steps(new) - failed_steps(old):
+                yield f'{name}, {policy}: {new}'

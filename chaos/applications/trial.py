@@ -1,4 +1,4 @@
-"""One tool on one mount after the other."""
+"""One tool under one policy after the other."""
 import os
 import re
 import shutil
@@ -8,8 +8,9 @@ import sys
 from pathlib import Path
 
 import packages
+import table
 
-STEP_SECONDS_MAX = 100
+STEP_SECONDS_MAX = 300
 # What the kernel says, among many other words of a tool.
 REASONS = re.compile('|'.join(re.escape(os.strerror(code)) for code in range(1, 133)))
 DEBIAN_PYTHON = Path('/usr/bin/python3')
@@ -19,18 +20,16 @@ class Trial:
     def __init__(self, name, python, local):
         from tools import TOOLS
         self.name, self.local = name, local
-        self.python = DEBIAN_PYTHON if TOOLS[name].debian_python else python
+        tool = TOOLS[name]
+        self.python = DEBIAN_PYTHON if tool.debian_python else packages.CONDA_PYTHON if tool.conda_python else python
 
-    def row(self, plain, edit):
-        """The cells of the table: version, create, update, read back, and all of it with edits."""
+    def row(self, folders):
+        """The cells of the table: the version, and the outcome in each folder."""
         version = self.step('version', self.local, self.local)
-        found = self.steps(plain)
-        with_edits = self.steps(edit) if edit else {'': '-'}
-        failed = [f'{step}: {answer}' for step, answer in with_edits.items() if answer not in ('yes', '-')]
-        return [version, *found.values(), failed[0] if failed else [*with_edits.values()][0]]
+        return [version, *(table.cell(self.failures(folder)) for folder in folders)]
 
-    def steps(self, mount):
-        """What became of each step. Nothing is left on the mount."""
+    def failures(self, mount):
+        """Why steps have failed. Nothing is left on the mount."""
         word = re.sub(r'\W+', '-', self.name)
         folder, local = mount / f'applications-{word}', self.local / word
         folder.mkdir()
@@ -38,10 +37,10 @@ class Trial:
         try:
             created = self.step('create', folder, local)
             if created != 'yes':
-                return {'create': created, 'update': '-', 'read': '-'}
+                return {'create': created}
             updated = self.step('update', folder, local)
             read = self.step('read', folder, local, *(['updated'] if updated == 'yes' else []))
-            return {'create': created, 'update': updated, 'read': read}
+            return {step: answer for step, answer in (('update', updated), ('read', read)) if answer != 'yes'}
         finally:
             shutil.rmtree(folder, ignore_errors=True)
             shutil.rmtree(local)

@@ -1,10 +1,10 @@
 """One process makes the same calls on a mount and on a local disk. Both have to answer alike.
 
-The mount may differ as docs/use/mount.md says. It may also refuse some renames and links of open or
-linked files, with EXDEV or EBUSY. A second mount has to show each file that is not being written.
+Without the policy `edit on`, the mount may refuse a call with EROFS. A second mount has to show
+each file that is not being written.
 """
 import os
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 import calls
 from calls import NAMES, PICKS, outcome
@@ -26,10 +26,6 @@ class Descriptor:
     mounted: int
     local: int
     flags: int
-    # The contents that the file has had since the open. A reader may keep any of these versions.
-    versions: set = field(default_factory=set)
-    # False after a link in another directory, which leads to what was published.
-    may_change: bool = True
 
     @property
     def writes(self):
@@ -50,46 +46,27 @@ class OneHost:
         self.descriptors = []
         self.writes = 0
 
-    def both(self, call, mounted, local, refusals=()):
+    def both(self, call, mounted, local):
         """Makes a call on both file systems. Returns both results, or None after an error."""
         error, result = outcome(call, *mounted)
-        if error in refusals or error == 'EROFS' and not self.places.edits:
+        if error == 'EROFS' and not self.places.edits:
             return None
         expected, local_result = outcome(call, *local)
         assert error == expected, f'the mount answers {error}, a local disk {expected}'
-        for descriptor in self.descriptors:
-            self.note_version(descriptor)
-        self.note_far_links()
         return None if error else (result, local_result)
 
-    def by_name(self, call, *names, refusals=()):
+    def by_name(self, call, *names):
         paths = [[root / name for name in names] for root in (self.mounted, self.local)]
-        return self.both(call, *paths, refusals)
+        return self.both(call, *paths)
 
     def by_descriptor(self, call, descriptor):
         return self.both(call, [descriptor.mounted], [descriptor.local])
-
-    def note_version(self, descriptor):
-        if not descriptor.writes:
-            descriptor.versions.add(calls.read_all(descriptor.local))
-
-    def note_far_links(self):
-        near, far = (
-            {entry.inode() for entry in os.scandir(self.local / directory)}
-            for directory in ('.', calls.DIRECTORY))
-        for descriptor in self.descriptors:
-            descriptor.may_change &= descriptor.local_status().st_ino not in near & far
 
     def pick(self, number):
         return self.descriptors[number % len(self.descriptors)]
 
     def status(self, name):
         return outcome(os.stat, self.local / name)[1]
-
-    def is_linked(self, name):
-        """A change of such a file would take only one of its names to the new version."""
-        status = self.status(name)
-        return status and status.st_nlink > 1
 
     def is_written(self, name):
         status = self.status(name)
@@ -99,13 +76,11 @@ class OneHost:
     def add(self, opened, flags):
         if opened:
             self.descriptors.append(Descriptor(*opened, flags))
-            self.note_version(self.descriptors[-1])
 
     @step(name=NAMES, how=OPENS)
     def open(self, name, how):
         flags = calls.flags_of(how)
-        has_room = len(self.descriptors) < DESCRIPTORS_MAX
-        if has_room and ('RDONLY' in how or not self.is_linked(name)):
+        if len(self.descriptors) < DESCRIPTORS_MAX:
             self.add(self.by_name(lambda path: os.open(path, flags, 0o644), name), flags)
 
     @step(directory=['.', calls.DIRECTORY])
@@ -126,33 +101,29 @@ class OneHost:
     def write(self, which, size, offset):
         self.writes += 1
         data, descriptor = calls.unique_bytes(self.writes, size), self.pick(which)
-        if descriptor.may_change:
-            self.by_descriptor(lambda number: os.pwrite(number, data, offset), descriptor)
+        self.by_descriptor(lambda number: os.pwrite(number, data, offset), descriptor)
 
     @step(which=PICKS, size=OFFSETS)
     def resize(self, which, size):
-        if self.pick(which).may_change:
-            self.by_descriptor(lambda number: os.ftruncate(number, size), self.pick(which))
+        self.by_descriptor(lambda number: os.ftruncate(number, size), self.pick(which))
 
     @step(which=PICKS, offset=[0, 2])
     def write_mapped(self, which, offset):
         self.writes += 1
         data, descriptor = calls.unique_bytes(self.writes, 1), self.pick(which)
-        if descriptor.may_change and descriptor.local_status().st_size > offset:
+        if descriptor.local_status().st_size > offset:
             self.by_descriptor(lambda number: calls.write_mapped(number, data, offset), descriptor)
 
     @step(which=PICKS, source=NAMES)
     def copy_into(self, which, source):
         descriptor, status = self.pick(which), self.status(source)
-        if descriptor.may_change and status and status.st_ino != descriptor.local_status().st_ino:
+        if status and status.st_ino != descriptor.local_status().st_ino:
             mounted = self.mounted / source, descriptor.mounted
             self.both(calls.copy_into, mounted, (self.local / source, descriptor.local))
 
     @step(which=PICKS)
     def chmod_descriptor(self, which):
-        descriptor = self.pick(which)
-        if descriptor.writes and descriptor.may_change:
-            self.by_descriptor(lambda number: os.fchmod(number, 0o640), descriptor)
+        self.by_descriptor(lambda number: os.fchmod(number, 0o640), self.pick(which))
 
     @step(is_killed=[False, True])
     def fork(self, is_killed):
@@ -163,7 +134,7 @@ class OneHost:
         descriptor = self.pick(which)
         self.writes += 1
         data = calls.unique_bytes(self.writes, 3)
-        if descriptor.may_change and self.places.edits:
+        if self.places.edits:
             self.by_descriptor(
                 lambda number: calls.in_child(lambda: os.pwrite(number, data, 1), is_killed),
                 descriptor)
@@ -171,8 +142,7 @@ class OneHost:
     @step(name=NAMES, size=SIZES)
     def crash(self, name, size):
         """A program is killed while it writes a file anew. That changes nothing."""
-        status = self.status(name)
-        if not self.is_written(name) and (not status or status.st_size):
+        if not self.is_written(name):
             def work():
                 os.write(os.open(self.mounted / name, calls.flags_of(OPENS[0])), b'x' * size)
             calls.in_child(work, is_killed=True)
@@ -186,8 +156,7 @@ class OneHost:
 
     @step(name=NAMES, size=OFFSETS)
     def truncate(self, name, size):
-        if not self.is_linked(name):
-            self.by_name(lambda path: os.truncate(path, size), name)
+        self.by_name(lambda path: os.truncate(path, size), name)
 
     @step(which=PICKS)
     def sync(self, which):
@@ -206,18 +175,11 @@ class OneHost:
 
     @step(source=NAMES, to=NAMES, flags=[0, 0, calls.NOREPLACE, calls.EXCHANGE])
     def rename(self, source, to, flags):
-        refusals = []
-        if self.is_written(source) and self.is_linked(source):
-            refusals += ['EXDEV', 'EBUSY']
-        if flags == calls.EXCHANGE and (self.is_written(source) or self.is_written(to)):
-            refusals += ['EBUSY']
-        if flags == calls.EXCHANGE and (self.is_linked(source) or self.is_linked(to)):
-            refusals += ['EXDEV']
-        self.by_name(lambda *paths: calls.rename(*paths, flags), source, to, refusals=refusals)
+        self.by_name(lambda *paths: calls.rename(*paths, flags), source, to)
 
     @step(source=NAMES, to=NAMES)
     def link(self, source, to):
-        self.by_name(os.link, source, to, refusals=['EXDEV'] * bool(self.is_written(source)))
+        self.by_name(os.link, source, to)
 
     @step(which=PICKS, to=NAMES)
     def link_descriptor(self, which, to):
@@ -225,7 +187,7 @@ class OneHost:
         if descriptor.writes:
             mounted = descriptor.mounted, self.mounted / to
             local = descriptor.local, self.local / to
-            self.both(calls.link_descriptor, mounted, local, ['EXDEV'])
+            self.both(calls.link_descriptor, mounted, local)
 
     @step(name=NAMES)
     def unlink(self, name):
@@ -249,11 +211,6 @@ class OneHost:
     @step(which=PICKS)
     def read(self, which):
         descriptor = self.pick(which)
-        if not descriptor.writes:
-            assert calls.read_all(descriptor.mounted) in descriptor.versions
-            return
-        if not descriptor.may_change:
-            return
         mounted, local = os.fstat(descriptor.mounted), descriptor.local_status()
         assert (mounted.st_size, mounted.st_mode) == (local.st_size, local.st_mode)
         assert bool(mounted.st_nlink) == bool(local.st_nlink), 'only one of them has a name'
@@ -268,7 +225,6 @@ class OneHost:
 
     @step()
     def compare_other_host(self):
-        self.places.wait_until_stored()
         names = calls.files_below(self.local)
         if not any(descriptor.writes for descriptor in self.descriptors):
             assert calls.files_below(self.other) == names

@@ -3,7 +3,6 @@
 A failure prints the shortest sequence of calls that still fails.
 """
 import argparse
-import os
 import sys
 import tempfile
 import uuid
@@ -27,22 +26,13 @@ class Places:
         for root in self.first, self.local:
             (root / calls.DIRECTORY).mkdir(parents=True)
 
-    def wait_until_stored(self):
-        """With --write-behind, fsync of a directory waits for its files."""
-        for path in self.first, self.first / calls.DIRECTORY:
-            descriptor = os.open(path, os.O_RDONLY)
-            try:
-                os.fsync(descriptor)
-            finally:
-                os.close(descriptor)
-
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument('--mount', type=Path, required=True, help='the mount that is tested')
     parser.add_argument('--observer', type=Path, required=True, help='a mount that only reads')
-    parser.add_argument('--second', type=Path, help='a second writer; both need --edit')
-    parser.add_argument('--edits', action='store_true', help='the mount has --edit')
+    parser.add_argument('--second', type=Path, help='a second writer')
+    parser.add_argument('--edits', action='store_true', help='the policy `edit` is `on` there')
     parser.add_argument('--first-seed', type=int, default=0)
     parser.add_argument('--seeds', type=int, default=100, help='sequences of calls')
     parser.add_argument('--failures', type=int, default=1, help='stop after this many')

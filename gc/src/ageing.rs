@@ -12,7 +12,7 @@ use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, Time};
 
 use crate::control::WorkControl;
 use crate::heal::HealStats;
-use crate::healer::{ScrubCluster, extent_at, extents, files};
+use crate::healer::{ScrubCluster, extent_at, extents, files, is_outdated};
 use crate::planning::{AgeingStep, blocks_of};
 use crate::position_file::PositionFile;
 
@@ -129,7 +129,9 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 .filter_map(|entry| entry.dentry.attributes)
             {
                 let has_blocks = file.inode.kind() == InodeKind::File && file.physical_bytes > 0;
-                if has_blocks && file.created <= newest {
+                // Only a write sets both times. Either alone may change without new content.
+                let written = file.mtime.min(file.ctime).max(file.created);
+                if has_blocks && written <= newest {
                     let result = self.move_file(file.inode).await;
                     self.note(file.inode, result);
                 }
@@ -178,10 +180,11 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                         .await?
                 }
                 AgeingStep::Move(indexes) => {
-                    let moved = self
-                        .client
-                        .move_blocks(file, &extent, &indexes, &[])
-                        .await?;
+                    let moved = self.client.move_blocks(file, &extent, &indexes, &[]).await;
+                    if moved.is_err() && is_outdated(self.healer, file, &extent).await {
+                        return Err(Refusal::Changed.into());
+                    }
+                    let moved = moved?;
                     self.stats.blocks += moved.blocks;
                     self.stats.bytes += moved.bytes;
                     self.work.transfer(2 * moved.bytes).await; // read and written

@@ -11,7 +11,7 @@ use eggs_proto::{BlockServiceId, Extent, InodeId, Refusal, SHARD_COUNT, ShardId,
 use futures::{StreamExt as _, stream};
 
 use crate::control::WorkControl;
-use crate::healer::{ScrubCluster, extents, files};
+use crate::healer::{ScrubCluster, extents, files, is_outdated};
 use crate::planning::{BalancePlan, blocks_of};
 
 /// Disks that give blocks away at the same time.
@@ -112,6 +112,7 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
                 )
                 | ClientError::Damaged { .. },
             ) => 0,
+            Err(_) if is_outdated(self.healer, file, extent).await => 0,
             Err(error) => return Err(error),
         };
         let before = self.left.replace(self.left.get().saturating_sub(bytes));

@@ -6,8 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{ChangeRequest, GarbageBlock, ShardChange, ShardQuery, ShardReply};
-use eggs_proto::{BlockServiceId, MacTag, NodeId, ServiceState, ShardId};
+use eggs_proto::{BlockServiceId, InodeId, MacTag, NodeId, ServiceState, ShardId};
 
 use crate::pass::unexpected_reply;
 use crate::planning::is_shard_of;
@@ -57,6 +58,13 @@ pub trait Cluster {
         }
     }
 
+    /// Asks the coordinator to make a draft an old version in a directory of another shard.
+    fn set_aside(
+        &self,
+        file: InodeId,
+        place: EntryName,
+    ) -> impl Future<Output = Result<(), ClientError>>;
+
     /// Returns true if this collector works on a shard.
     fn is_mine(&self, shard: ShardId) -> bool;
 
@@ -100,6 +108,12 @@ impl Cluster for RemoteCluster {
         change: ShardChange,
     ) -> Result<ShardReply, ClientError> {
         self.client.shard_change(shard, change).await
+    }
+
+    async fn set_aside(&self, file: InodeId, place: EntryName) -> Result<(), ClientError> {
+        self.client
+            .cdc(CdcOperation::SetAside { file, place })
+            .await
     }
 
     fn is_mine(&self, shard: ShardId) -> bool {

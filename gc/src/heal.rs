@@ -23,7 +23,7 @@ use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 
 use crate::heal_limits::HealSlots;
-use crate::healer::{HealCluster, extents, files};
+use crate::healer::{HealCluster, extents, files, is_outdated};
 use crate::planning::{LostServices, RepairShare, next_batch};
 
 /// Intervals until the next attempt if all blocks wait for space or for other blocks.
@@ -477,6 +477,7 @@ pub(crate) async fn heal_blocks(
             Refusal::NoSpace { .. } => stats.waiting += count(lost),
             other => stats.fail(other),
         },
+        Err(_) if is_outdated(healer, file, extent).await => {}
         Err(ClientError::TooFewBlocks { .. }) => stats.waiting += count(lost),
         Err(error @ ClientError::Damaged { .. }) => {
             stats.beyond += 1;

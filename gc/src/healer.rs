@@ -14,7 +14,7 @@ use eggs_proto::{
 };
 
 use crate::control::WorkControl;
-use crate::planning::{HealTraffic, RepairShare, is_shard_of};
+use crate::planning::{HealTraffic, RepairShare, blocks_of, is_shard_of};
 
 /// Timeout of a request, long enough to read and write whole blocks.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -230,9 +230,10 @@ pub(crate) async fn extents(
         offset,
         limit: EXTENTS_PER_QUERY,
         cookie: None,
+        version: None,
     };
     match healer.query(file.shard(), query).await {
-        Ok(ShardReply::Extents { extents, more }) => Ok((extents, more)),
+        Ok(ShardReply::Extents { extents, more, .. }) => Ok((extents, more)),
         Ok(_) => Err(crate::pass::unexpected_reply(file.shard())),
         Err(ClientError::Refused(_)) => Ok((Vec::new(), false)),
         Err(error) => Err(error),
@@ -247,6 +248,17 @@ pub(crate) async fn extent_at(
 ) -> Result<Option<Extent>, ClientError> {
     let (page, _) = extents(healer, file, offset).await?;
     Ok(page.into_iter().find(|extent| extent.offset == offset))
+}
+
+/// Returns true if the file no longer has these blocks at this offset. Its content has changed
+/// then, and the blocks may be erased, so a failure to read them is no damage.
+pub(crate) async fn is_outdated(healer: &impl HealCluster, file: InodeId, extent: &Extent) -> bool {
+    let ids = |extent| blocks_of(extent).iter().map(|block| block.block);
+    match &extent_at(healer, file, extent.offset).await {
+        Ok(Some(current)) => !ids(current).eq(ids(extent)),
+        Ok(None) => true,
+        Err(_) => false,
+    }
 }
 
 const EXTENTS_PER_QUERY: u32 = 64;

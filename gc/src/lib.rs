@@ -2,7 +2,8 @@
 //!
 //! Each pass over all shards has three steps:
 //!
-//! 1. Destroy transient files after their deadline. Their blocks become garbage.
+//! 1. Destroy transient files after their deadline. Their blocks become garbage. A draft is shown
+//!    or set aside instead, usually by a faster loop ([`drafts`]).
 //! 2. Collect snapshots that the policy of their directory no longer protects. Their files become
 //!    expired transient files, and their directories are removed.
 //! 3. Erase garbage at the block services, and pass the proofs to the shard.
@@ -28,6 +29,7 @@ mod balance;
 mod cluster;
 mod control;
 mod directories;
+mod drafts;
 mod garbage;
 mod heal;
 mod heal_limits;
@@ -52,6 +54,8 @@ pub use pass::{PassMemory, PassResult, run as pass};
 pub use run::main;
 pub use stats::PassStats;
 
+#[cfg(test)]
+mod content_tests;
 #[cfg(test)]
 mod healing_tests;
 #[cfg(test)]

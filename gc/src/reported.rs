@@ -1,7 +1,7 @@
 //! Heals damage that clients reported and block services confirmed.
 //!
 //! **Invariant:** a report is only a hint. The collector heals a block only if it belongs to a
-//! linked file on the reporting service, and if a further check finds it damaged.
+//! linked file or a draft on the reporting service, and if a further check finds it damaged.
 
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
@@ -14,7 +14,7 @@ use eggs_proto::{
 use futures::{StreamExt, stream};
 
 use crate::heal::{HealStats, heal_blocks};
-use crate::healer::{BlockCondition, ScrubCluster, extent_at};
+use crate::healer::{BlockCondition, ScrubCluster, extent_at, is_outdated};
 use crate::planning::{RecentAttempts, ReportedExtent};
 
 /// Processes that are asked at the same time.
@@ -112,7 +112,7 @@ pub(crate) async fn heal_damaged(
             damaged.push(index);
         }
     }
-    if !damaged.is_empty() {
+    if !damaged.is_empty() && !is_outdated(healer, file, &extent).await {
         tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; healing them");
         stats.damaged = damaged.len() as u64;
         heal_blocks(healer, file, &extent, &damaged, &mut stats.healed).await;

@@ -15,6 +15,7 @@ use crate::Args;
 use crate::background::{ageing_loop, balance_loop, heal_loop, heal_reported_loop, scrub_loop};
 use crate::cluster::RemoteCluster;
 use crate::control::{WorkControl, WorkControls};
+use crate::drafts::draft_loop;
 use crate::metrics::{GcMetrics, timestamp};
 use crate::pass::{self, PassMemory, PassResult};
 use crate::planning::PassSchedule;
@@ -68,6 +69,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
         tokio::join!(
             all.report_loop(&client, node, &table),
             collect.run(async || collect_loop(&remote, pace, collect, &table).await),
+            draft_loop(&remote),
             repair.run(async || heal_loop(&client, &args, repair, &table).await),
             repair.run(async || heal_reported_loop(&client, &args, repair, &table).await),
             balance.run(async || balance_loop(&client, &args, balance).await),
@@ -145,6 +147,7 @@ async fn collect_loop(
         if stats.is_productive() {
             tracing::info!(
                 files = stats.files,
+                drafts = stats.drafts,
                 snapshots = stats.snapshots,
                 directories = stats.directories,
                 blocks = stats.blocks,

@@ -2,11 +2,15 @@
 
 use std::ops::AddAssign;
 
+use eggs_client::ClientError;
+
 /// Statistics of a pass or a part of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PassStats {
     /// Number of destroyed transient files.
     pub files: u64,
+    /// Number of drafts that were shown or set aside.
+    pub drafts: u64,
     /// Number of collected snapshots.
     pub snapshots: u64,
     /// Number of removed directories.
@@ -28,7 +32,15 @@ pub struct PassStats {
 impl PassStats {
     /// Returns true if the pass collected anything.
     pub const fn is_productive(&self) -> bool {
-        self.files + self.snapshots + self.directories + self.blocks > 0
+        self.files + self.drafts + self.snapshots + self.directories + self.blocks > 0
+    }
+
+    /// Counts the result of [`crate::drafts::end`].
+    pub(crate) fn note_draft(&mut self, result: Result<bool, ClientError>) {
+        match result {
+            Ok(ended) => self.drafts += u64::from(ended),
+            Err(error) => self.fail(error),
+        }
     }
 
     /// Counts a failure.
@@ -41,6 +53,7 @@ impl PassStats {
 impl AddAssign for PassStats {
     fn add_assign(&mut self, other: Self) {
         self.files += other.files;
+        self.drafts += other.drafts;
         self.snapshots += other.snapshots;
         self.directories += other.directories;
         self.blocks += other.blocks;

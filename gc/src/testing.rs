@@ -8,14 +8,15 @@ use std::sync::Arc;
 use eggs_client::{ClientError, ExtentHealing, HealAction, HealEvent, Healed};
 use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
 use eggs_proto::block::{BlockRefusal, DamagedBlock};
+use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AddExtent, CertifyExtent, CreateDirectory, CreateFile, CreateTransient, DetachDirectory,
-    DirectoryOutcome, GarbageBlock, LastContent, LinkDirectory, LockDentry, LockPurpose,
-    LockVersion, NewDentry, NewExtent, NewTransient, PlacedBlock, Publish, PublishTarget,
-    ReleaseAction, ReleaseDentry, Replace, RestoreDentry, ReviveDirectory, SetPolicy,
-    SettleDirectory, ShardChange, ShardQuery, ShardReply, Snapshot, UndeleteFile, UnlinkFile,
-    Usage,
+    AbandonedStep, AddExtent, CertifyExtent, CreateDirectory, CreateFile, CreateTransient,
+    DetachDirectory, DirectoryOutcome, GarbageBlock, LastContent, LinkDirectory, LockDentry,
+    LockPurpose, LockVersion, NewDentry, NewExtent, NewTransient, PlacedBlock, Publish,
+    PublishTarget, ReleaseAction, ReleaseDentry, Replace, RestoreDentry, ReviveDirectory,
+    SetPolicy, SettleAbandoned, SettleDirectory, ShardChange, ShardQuery, ShardReply, Snapshot,
+    UndeleteFile, UnlinkFile, Usage,
 };
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, Cookie, Extent, ExtentBlock,
@@ -31,7 +32,7 @@ use crate::planning::{RepairShare, is_shard_of};
 
 pub const ROOT: InodeId = InodeId::ROOT;
 const SERVICES: u64 = 8;
-const NEW: NewAttributes = NewAttributes {
+pub const NEW: NewAttributes = NewAttributes {
     mode: 0o755,
     uid: 0,
     gid: 0,
@@ -76,7 +77,7 @@ fn key_of(service: BlockServiceId) -> Option<ServiceKey> {
     (service.0 <= SERVICES).then(|| ServiceKey::new([service.0 as u8; 32]))
 }
 
-fn name(text: &str) -> Name {
+pub fn name(text: &str) -> Name {
     Name::new(text.as_bytes()).unwrap()
 }
 
@@ -156,7 +157,7 @@ impl TestCluster {
         self.now.set(self.now.get().plus_ms(ms));
     }
 
-    fn apply(
+    pub fn apply(
         &self,
         shard: ShardId,
         origin: PeerRole,
@@ -198,7 +199,7 @@ impl TestCluster {
         answer
     }
 
-    fn read(&self, shard: ShardId, asked: &ShardQuery) -> Result<ShardReply, Refusal> {
+    pub fn read(&self, shard: ShardId, asked: &ShardQuery) -> Result<ShardReply, Refusal> {
         let context = QueryContext {
             keys: &key_of,
             origin: PeerRole::Server,
@@ -243,7 +244,7 @@ impl TestCluster {
 
 /// Actions of users.
 impl TestCluster {
-    fn must(&self, shard: ShardId, change: impl Into<ShardChange>) -> ShardReply {
+    pub fn must(&self, shard: ShardId, change: impl Into<ShardChange>) -> ShardReply {
         let change = change.into();
         let described = format!("{change:?}");
         let answer = self.apply(shard, PeerRole::Server, change);
@@ -306,8 +307,8 @@ impl TestCluster {
         }
     }
 
-    /// A linked file of three blocks.
-    pub fn write(&self, dir: InodeId, text: &str) -> InodeId {
+    /// A transient file whose three blocks are stored.
+    pub fn store(&self, dir: InodeId) -> (InodeId, Cookie) {
         let (file, cookie, placed) = self.begin(dir);
         let proof = |block: &PlacedBlock| {
             let key = key_of(block.facts.service).unwrap();
@@ -320,6 +321,12 @@ impl TestCluster {
             proofs: placed.iter().map(proof).collect(),
         };
         self.must(dir.shard(), certify);
+        (file, cookie)
+    }
+
+    /// A linked file of three blocks.
+    pub fn write(&self, dir: InodeId, text: &str) -> InodeId {
+        let (file, cookie) = self.store(dir);
         let link = ShardChange::Publish(Publish {
             file,
             cookie,
@@ -548,6 +555,7 @@ impl TestCluster {
             offset: 0,
             limit: 10,
             cookie: None,
+            version: None,
         };
         match self.read(file.shard(), &query) {
             Ok(ShardReply::Extents { extents, .. }) => {
@@ -585,6 +593,7 @@ impl HealCluster for TestCluster {
         let blocks = crate::planning::blocks_of(extent);
         let lost = indexes.iter().map(|at| blocks[usize::from(*at)].service);
         self.healed.borrow_mut().push((file, lost.collect()));
+        self.be_interrupted();
         let bad = |block: &ExtentBlock| self.rotten.borrow().contains(&block.block);
         if blocks.iter().all(bad) {
             let offset = extent.offset;
@@ -662,6 +671,19 @@ impl Cluster for TestCluster {
         self.be_interrupted();
         self.changes.set(self.changes.get() + 1);
         Ok(self.apply(shard, PeerRole::Server, change)?)
+    }
+
+    /// The steps of the coordinator, if the directory exists.
+    async fn set_aside(&self, file: InodeId, place: EntryName) -> Result<(), ClientError> {
+        let (transaction, text) = (self.transaction(), place.name.to_string());
+        self.lock(place.dir, &text, LockPurpose::SetAside, transaction);
+        for step in [AbandonedStep::Check, AbandonedStep::Adopt] {
+            let place = place.clone();
+            self.must(file.shard(), SettleAbandoned { file, place, step });
+        }
+        let action = ReleaseAction::SetAside { file };
+        self.release(place.dir, &text, action, transaction);
+        Ok(())
     }
 
     async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {

@@ -1,4 +1,4 @@
-//! Destroys transient files after their deadline.
+//! Destroys transient files after their deadline, and ends drafts.
 
 use eggs_client::ClientError;
 use eggs_proto::shard::{DestroyTransient, ShardQuery, ShardReply};
@@ -6,6 +6,7 @@ use eggs_proto::{InodeId, Refusal, ShardId};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
+use crate::drafts;
 use crate::pass::unexpected_reply;
 use crate::planning::ShardMemory;
 use crate::stats::PassStats;
@@ -38,17 +39,28 @@ pub(crate) async fn destroy_expired(
         };
         let expired = transients.partition_point(|info| info.deadline <= now);
         after = transients.last().map(|info| (info.deadline, info.file));
-        let files = transients[..expired].iter().map(|info| info.file);
+        let due = transients[..expired].iter();
+        let ends = due
+            .clone()
+            .filter_map(|info| Some(drafts::end(cluster, info.file, info.draft.as_ref()?)));
+        let mut ends = stream::iter(ends).buffer_unordered(PARALLEL);
+        while let Some(result) = ends.next().await {
+            memory.unfinished |= result.is_err();
+            stats.note_draft(result);
+        }
+        let files = due.filter(|info| info.draft.is_none());
         let results: Vec<_> = stream::iter(files)
-            .map(|file| destroy(cluster, file))
+            .map(|info| destroy(cluster, info.file))
             .buffer_unordered(PARALLEL)
             .collect()
             .await;
         for result in results {
             match result {
                 Ok(()) => stats.files += 1,
-                // The file was linked, or its deadline was extended.
-                Err(ClientError::Refused(Refusal::Changed | Refusal::NotTransient)) => {}
+                // The file was linked or saved as a draft, or its deadline was extended.
+                Err(ClientError::Refused(
+                    Refusal::Changed | Refusal::NotTransient | Refusal::NeedsCoordinator,
+                )) => {}
                 Err(error) => {
                     memory.unfinished = true;
                     stats.fail(error);

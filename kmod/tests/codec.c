@@ -87,8 +87,8 @@ static void questions(void)
 	ASK("ShardQuery.ReadLink", eggs_put_readlink(&w, FILE_INODE));
 	ASK("ShardQuery.GetXattr", eggs_put_getxattr(&w, FILE_INODE, "u.x", 3));
 	ASK("ShardQuery.ListXattrs", eggs_put_listxattrs(&w, FILE_INODE));
-	ASK("ShardQuery.Extents", eggs_put_extents(&w, FILE_INODE, 2, 1, 4));
-	ASK("ShardQuery.Directory", eggs_put_directory(&w, DIR));
+	ASK("ShardQuery.Extents", eggs_put_extents(&w, FILE_INODE, 2, 1, 4, FILE_INODE));
+	ASK("ShardQuery.DirectoryAtLevel", eggs_put_directory(&w, DIR));
 	ASK("BlockRequest.Read", eggs_put_read(&w, 9, 10, 1, 2));
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_map(&w);
@@ -98,7 +98,8 @@ static void questions(void)
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_hello(&w, nonce, "x");
 	golden("plain.1", 0, expected);
-	expected[1] = 1;
+	expected[0] = EGGS_PROTOCOL_VERSION;
+	expected[1] = EGGS_PROTOCOL_VERSION;
 	expected[2] = 0;
 	check(w.len == 21 && !memcmp(bytes, expected, 21), "Hello");
 	eggs_writer_init(&w, bytes, 4);
@@ -108,6 +109,7 @@ static void questions(void)
 
 static const struct eggs_name entry = { .dir = DIR, .name = (const u8 *)"n", .len = 1 };
 static const struct eggs_transient transient = { .file = FILE_INODE, .cookie = 4 };
+static const struct eggs_new_content new_content = { { FILE_INODE, 4 }, (const u8 *)"\1", 1 };
 static const struct eggs_new_attributes new_attributes = {
 	.mode = 0644, .uid = 12, .gid = 13, .has_mtime = true, .mtime = -14
 };
@@ -167,9 +169,8 @@ static void changes_of_content(void)
 					  .data = 1,	.parity = 1,  .stripes = 1,
 					  .cell_bytes = 4096, .sums = { 3, 3 } };
 	struct eggs_services exclude = { .count = 1, .services = { 9 } };
-	struct eggs_publication publication = { .transient = transient,
-						.content = (const u8 *)"\1",
-						.content_len = 1,
+	struct eggs_publication publication = { .content = new_content,
+						.replace = EGGS_REPLACE_FILES,
 						.name = entry,
 						.attributes = new_attributes,
 						.ctime = 2 };
@@ -189,18 +190,57 @@ static void changes_of_content(void)
 	ASK("ShardChange.Reserve", eggs_put_reserve(&w, DIR, 2));
 	ASK("ShardChange.ReserveName", eggs_put_reserve_name(&w, &transient, &entry));
 	ASK("ShardChange.Publish", eggs_put_publish(&w, &publication));
-	publication.target = EGGS_TARGET_CONTENT;
-	publication.of = FILE_INODE;
-	eggs_writer_init(&w, bytes, sizeof(bytes));
-	eggs_put_publish(&w, &publication);
-	golden("PublishTarget.Content", 0, expected);
-	check(!memcmp(bytes + 13, expected, 19), "PublishTarget.Content");
 	/* The servers pin one with the sum of one block only, that certifies another extent. */
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_add_extent(&w, &transient, &extent, &exclude);
 	golden("ShardChange.AddExtent", 0, expected);
 	check(!memcmp(bytes, expected, 18) && !memcmp(bytes + 18, "\2\3\3\1\11\0", 6),
 	      "ShardChange.AddExtent");
+}
+
+static void commits_drafts_and_locks(void)
+{
+	struct eggs_commit commit = { .file = FILE_INODE,
+				      .cookie = 4,
+				      .at_deadline = EGGS_SET_ASIDE,
+				      .client = 2,
+				      .kind = EGGS_APPEND,
+				      .content = { .whole = (const u8 *)"\3", .whole_len = 1 },
+				      .base = { FILE_INODE, 17 },
+				      .start = 2,
+				      .place = entry,
+				      .has_mtime = true,
+				      .mtime = 4 };
+	struct eggs_terms terms = { 2, entry, FILE_INODE, EGGS_SET_ASIDE };
+	struct wire_lock_range lock = { { wire_lock_space_is_record }, 2, 3,
+					{ wire_lock_kind_is_exclusive } };
+	u8 bytes[512], expected[128];
+	struct eggs_writer w;
+	size_t len;
+
+	ASK("ShardChange.Commit", eggs_put_commit(&w, &commit));
+	ASK("ShardChange.SaveDraft", eggs_put_save_draft(&w, &new_content, &new_attributes, &terms));
+	ASK("ShardChange.RenewDraft", eggs_put_renew_draft(&w, &transient, &terms));
+	terms.replaces = 0;
+	ASK("ShardChange.EndDraft", eggs_put_end_draft(&w, &transient, &terms, EGGS_SHOW));
+	ASK("CdcOperation.SetAside", eggs_put_set_aside(&w, FILE_INODE, &entry));
+	ASK("ShardChange.SetLocks", eggs_put_set_locks(&w, FILE_INODE, 1, true, &lock, 1));
+	ASK("ShardQuery.TestLock", eggs_put_test_lock(&w, FILE_INODE, 1, &lock));
+	/* These are pinned alone. In a commit, only the time follows them. */
+	commit.content = new_content;
+	for (commit.kind = EGGS_EXTEND; commit.kind <= EGGS_REPLACE; commit.kind++) {
+		const char *name = commit.kind == EGGS_EXTEND ? "ContentChange.Extend" :
+								"ContentChange.Replace";
+
+		eggs_writer_init(&w, bytes, sizeof(bytes));
+		eggs_put_commit(&w, &commit);
+		len = golden(name, 0, expected);
+		check(!memcmp(bytes + w.len - 2 - len, expected, len), name);
+	}
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_await_recall(&w, 1, 8, (struct wire_option_u64){ true, 7 });
+	len = golden("ShardRequest.AwaitRecall", 0, expected);
+	check(w.len == 1 + len && !memcmp(bytes + 1, expected, len), "ShardRequest.AwaitRecall");
 }
 
 static int read_placed(struct eggs_reader *r)
@@ -227,9 +267,10 @@ static int read_entries(struct eggs_reader *r, const struct eggs_cursor *after)
 
 static int read_extents(struct eggs_reader *r, struct eggs_extent *extent)
 {
+	struct wire_content_stamp content;
 	u32 count, i;
 
-	if (eggs_get_extents_reply(r, &count))
+	if (eggs_get_extents_reply(r, &count, &content))
 		return -EPROTO;
 	for (i = 0; i < count && !r->bad; i++)
 		eggs_get_extent(r, extent);
@@ -279,6 +320,8 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	struct eggs_reader r;
 	struct eggs_transient reserved;
 	struct eggs_policies policies;
+	struct wire_lock_range conflict;
+	struct wire_option_u64 recall;
 	u8 tag[EGGS_TAG_BYTES];
 	const u8 *text;
 	u32 text_len;
@@ -320,8 +363,14 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 		return eggs_get_directory_reply(&r, &inode, &policies);
 	case 16:
 		return eggs_get_made_reply(&r, &inode);
-	default:
+	case 17:
 		return eggs_get_written(&r, tag);
+	case 18:
+		return eggs_get_committed_reply(&r, &attributes, &inode);
+	case 19:
+		return eggs_get_conflict_reply(&r, &conflict) == -EAGAIN ? 0 : -EPROTO;
+	default:
+		return eggs_get_recall_reply(&r, &recall);
 	}
 }
 
@@ -344,6 +393,9 @@ static const char *const answers[] = {
 	"ShardReply.Directory",
 	"CdcReply.Made",
 	"BlockReply.Written",
+	"ShardReply.Committed",
+	"ShardReply.LockConflict",
+	"ShardReply.Recall",
 };
 
 #define ANSWERS (sizeof(answers) / sizeof(answers[0]))
@@ -585,6 +637,7 @@ int main(int argc, char **argv)
 	questions();
 	changes_of_names();
 	changes_of_content();
+	commits_drafts_and_locks();
 	contents();
 	policies_of_a_directory();
 	listings_end();

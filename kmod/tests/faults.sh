@@ -10,7 +10,7 @@ while_copying() {
 	guest "mkdir $folder && { (set -e
 for i in 1 2 3; do
 	mkdir $folder/\$i
-	for j in {1..24}; do echo \$i.\$j >$folder/\$i/\$j; mv $folder/\$i/\$j $folder/\$i/moved.\$j; done
+	for j in {1..24}; do echo \$i.\$j >$folder/\$i/\$j; mv $folder/\$i/\$j $folder/\$i/moved.\$j; echo \$i.\$j >>$folder.lines; done
 	ln -s \$i $folder/link.\$i
 	cp /mnt/work/made.large $folder/large.\$i
 	rm $folder/link.\$i
@@ -25,6 +25,7 @@ done) >$folder.log 2>&1; echo \$? >/mnt/work/copied; } &" || return
 	[ "$(cat "$WORK/copied")" = 0 ] || return
 	sleep 1.1
 	[ "$(cd "$mount/$folder" && cat ./*/* | wc -l)" = 72 ] && [ "$(find "$mount/$folder" | wc -l)" = 79 ] || return
+	printf '%s\n' {1..3}.{1..24} | cmp - "$mount/$folder.lines" || return
 	cmp "$WORK/made.large" "$mount/$folder/large.1" && guest "cmp /mnt/work/made.large $folder/large.2"
 }
 

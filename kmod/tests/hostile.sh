@@ -29,6 +29,7 @@ check "answers with errors at random" lie at_random 'cd /mnt/lies; for round in 
 	timeout 5 ls -lR t | wc -l
 	timeout 5 cat t/lies | wc -c
 	timeout 5 cp t/lies "copy.$round"
+	timeout 5 dd if=t/lies of="copy.$round" bs=40000 count=2 oflag=append conv=notrunc
 	timeout 5 mkdir -p "made.$round/below"
 	timeout 5 ln -s t "link.$round"
 	timeout 5 mv "link.$round" "made.$round/"

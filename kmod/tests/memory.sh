@@ -21,6 +21,8 @@ for every in 7 19 53 149 401 1103; do
 		cat /mnt/eggs/memory
 		cp /mnt/source /mnt/eggs/refused
 		mkdir -p /mnt/eggs/folder/below && mv /mnt/eggs/refused /mnt/eggs/folder/below/ && ln -s x /mnt/eggs/folder/link
+		dd if=/mnt/source of=/mnt/eggs/synced bs=40000 count=3 oflag=sync
+		flock /mnt/eggs/synced dd if=/mnt/source of=/mnt/eggs/synced bs=40000 count=3 oflag=append conv=notrunc
 		getfattr -d /mnt/eggs/memory
 		rm -r /mnt/eggs/folder
 		mount -t eggsfs -o registry=127.0.0.1:10001,secret_file=$WORK/cluster/secret/client none /mnt/other && umount /mnt/other

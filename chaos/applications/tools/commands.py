@@ -364,3 +364,45 @@ class Copies(Program):
             wanted[1_000_000:1_005_000] = noise(2, 5000)
         expect((folder / 'file').read_bytes(), bytes(wanted))
         shutil.copytree(folder, self.local / 'back')
+
+
+class Fio(Program):
+    """It allocates its file, closes it and opens it again. The update writes a second file."""
+    name = 'fio --rw=write'
+    ask = 'fio', '--version'
+
+    def fio(self, folder, job, *options):
+        run('fio', f'--name={job}', f'--directory={folder}', '--rw=write', '--size=8M', '--bs=64k', *options, cwd=self.local)
+
+    def create(self, folder):
+        self.fio(folder, 'one', '--buffer_pattern=0x01')
+
+    def update(self, folder):
+        self.fio(folder, 'two', '--buffer_pattern=0x02', '--end_fsync=1')
+
+    def read(self, folder, updated):
+        for job, byte in [('one', b'\1'), ('two', b'\2')][:1 + updated]:
+            expect((folder / f'{job}.0.0').read_bytes(), byte * (8 << 20))
+
+
+class Micromamba(Program):
+    """Installs packages that were downloaded before. Each installation appends to a history."""
+    name = 'micromamba install'
+    ask = 'micromamba', '--version'
+    needs_micromamba = True
+
+    def micromamba(self, folder, verb, package):
+        os.environ['CONDA_PKGS_DIRS'] = os.path.join(os.environ['EGGS_PACKAGES'], 'conda')
+        run('micromamba', verb, '-y', '--offline', '-c', 'conda-forge', '-r', self.local, '-p', folder / 'env', package)
+
+    def create(self, folder):
+        self.micromamba(folder, 'create', 'zlib')
+
+    def update(self, folder):
+        self.micromamba(folder, 'install', 'bzip2')
+
+    def read(self, folder, updated):
+        history = (folder / 'env/conda-meta/history').read_text()
+        expect(['zlib' in history, 'bzip2' in history], [True, updated])
+        if updated:
+            run(folder / 'env/bin/bzip2', '--help')

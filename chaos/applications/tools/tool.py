@@ -11,6 +11,8 @@ class Tool:
     """`read` is told whether `update` has succeeded, and compares values with `expect`."""
     name = ''
     debian_python = False  # the library is a Debian package, which only Debian's Python finds
+    conda_python = False  # the library comes from conda-forge
+    needs_micromamba = False
     local = None  # a folder on a local disk, also for all three steps
 
     def version(self):

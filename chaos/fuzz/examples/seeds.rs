@@ -12,18 +12,19 @@ use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::hello::{Hello, PeerRole};
 use eggs_proto::registry::{RegistryRequest, ServiceRegistration, ServiceReport};
 use eggs_proto::shard::{
-    AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient, CreateWithExtent,
-    DestroyTransient, KeepAlive, LastContent, LockDentry, LockPurpose, NewDentry, NewExtent,
-    NewTransient, Publish, PublishTarget, ReleaseAction, ReleaseDentry, RenameDentry, Replace,
-    ScrapTransient, SetPolicy, ShardChange as C, ShardQuery as Q, ShardReply, ShardRequest,
-    StartedFile, UnlinkFile,
+    AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile, CreateTransient,
+    CreateWithExtent, DestroyTransient, DraftFate, DraftTerms, EndDraft, KeepAlive, KeepOld,
+    LastContent, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, NewContent, NewDentry,
+    NewExtent, NewTransient, Publish, PublishTarget, ReleaseAction, ReleaseDentry, RenameDentry,
+    RenewDraft, Replace, SaveDraft, ScrapTransient, SetLocks, SetPolicy, ShardChange as C,
+    ShardQuery as Q, ShardReply, ShardRequest, StartedFile, UnlinkFile,
 };
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, Checksum, Direction, ExtentLayout, FailureDomainId,
-    GroupId, Header, InlinePolicy, InodeId, InodeKind, MacTag, MessageKind, Name, NewAttributes,
-    NodeId, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, Policy, ProcessRole, Refusal, RequestId,
-    Scheme, ServiceKey, ServiceState, ShardId, StorageClass, Time, TraceField, TraceStep,
-    TransactionId, encode, encode_steps,
+    BlockFacts, BlockId, BlockServiceId, Checksum, ContentStamp, Direction, ExtentLayout,
+    FailureDomainId, GroupId, Header, InlinePolicy, InodeId, InodeKind, MacTag, MessageKind, Name,
+    NewAttributes, NodeId, PROTOCOL_VERSION, PROTOCOL_VERSION_MIN, Policy, ProcessRole, Refusal,
+    RequestId, Scheme, ServiceKey, ServiceState, ShardId, StorageClass, Time, TraceField,
+    TraceStep, TransactionId, encode, encode_steps,
 };
 
 const NEW: NewAttributes = NewAttributes {
@@ -48,7 +49,10 @@ fn save(family: &str, number: usize, input: &[u8]) {
 }
 
 fn main() {
-    for (number, input) in [files(), blocks(), names(), queries()].iter().enumerate() {
+    for (number, input) in [files(), blocks(), names(), queries(), versions()]
+        .iter()
+        .enumerate()
+    {
         save("shard", number, input);
     }
     for (number, input) in coordinator().iter().enumerate() {
@@ -132,6 +136,94 @@ fn files() -> Vec<u8> {
     session
         .change(PeerRole::Client, unlink)
         .expect("it is fine");
+    session.into_input()
+}
+
+fn new_content(session: &mut Session) -> NewContent {
+    let create = C::CreateTransient(CreateTransient {
+        dir: ROOT,
+        attributes: NEW,
+        note: String::new(),
+    });
+    let Ok(ShardReply::Transient(NewTransient { file, cookie })) =
+        session.change(PeerRole::Client, create)
+    else {
+        panic!("a transient file can be made");
+    };
+    let last = LastContent::Inline(b"new content".to_vec());
+    NewContent { file, cookie, last }
+}
+
+fn versions() -> Vec<u8> {
+    let mut session = Session::default();
+    let named = create_file(&mut session, "a").expect("a file can be made");
+    let [tail, whole, draft] = [(); 3].map(|()| new_content(&mut session));
+    let place = EntryName {
+        dir: ROOT,
+        name: name("a"),
+    };
+    let commit = |change| {
+        C::Commit(CommitContent {
+            file: named,
+            draft: None,
+            client: 1,
+            change,
+            mtime: None,
+        })
+    };
+    let terms = DraftTerms {
+        owner: 1,
+        place: place.clone(),
+        replaces: Some(named),
+        at_deadline: DraftFate::Show,
+    };
+    let (file, cookie) = (draft.file, draft.cookie);
+    for change in [
+        C::SetLocks(SetLocks {
+            file: named,
+            client: 1,
+            continues: false,
+            locks: vec![LockRange::whole(LockSpace::Turn, LockKind::Exclusive)],
+        }),
+        commit(ContentChange::Append(b"!".to_vec())),
+        commit(ContentChange::Extend {
+            base: ContentStamp {
+                version: named,
+                size: 8,
+            },
+            start: 0,
+            content: tail,
+        }),
+        commit(ContentChange::Replace {
+            base: None,
+            content: whole,
+            place,
+            keep: KeepOld::Always,
+        }),
+        C::SaveDraft(SaveDraft {
+            file,
+            cookie,
+            content: draft,
+            attributes: NEW,
+            ctime: None,
+            terms: terms.clone(),
+        }),
+        C::RenewDraft(RenewDraft {
+            file,
+            cookie,
+            terms,
+        }),
+        C::EndDraft(EndDraft {
+            file,
+            cookie,
+            fate: DraftFate::Show,
+            new_name: None,
+        }),
+    ] {
+        session
+            .change(PeerRole::Client, change)
+            .expect("it is fine");
+    }
     session.into_input()
 }
 
@@ -243,6 +335,7 @@ fn queries() -> Vec<u8> {
             offset: 0,
             limit,
             cookie: None,
+            version: Some(file),
         },
         Q::Directory { dir: ROOT },
         Q::Snapshots {

@@ -85,7 +85,7 @@ fn answer(
         | ShardRequest::ChangeFor { id, change, .. }
         | ShardRequest::ChangePlaced { id, change, .. } => (id, change),
         ShardRequest::Lease(_) => return Ok(ShardReply::Leased(None)),
-        ShardRequest::HoldName(_) => return Ok(ShardReply::Done),
+        ShardRequest::AwaitRecall(_) => return Ok(ShardReply::Recall(None)),
     };
     let map = map();
     let context = PrepareContext {

@@ -28,7 +28,7 @@ pub enum File {
         /// Offset of the first piece whose blocks may not be written yet.
         unproved: Option<u64>,
     },
-    /// Visible and immutable.
+    /// Visible.
     Linked(Vec<Piece>),
     /// A symlink.
     Symlink(Vec<u8>),

@@ -4,9 +4,10 @@
 //! operations on the real state machine and on the model. Both must give the same answers and
 //! contain the same files. The machine chooses inode numbers, and tests pass them to the model.
 //!
-//! **Invariant:** a linked file never changes, except that an empty file can get its content. The
-//! file is owned by its names, which are all in one directory, or by one old version.
+//! **Invariant:** a linked file is owned by its names, which are all in one directory, or by one
+//! old version.
 
+mod content;
 mod directory;
 mod file;
 mod mode;

@@ -26,8 +26,6 @@ pub enum Target {
     Name(Entry, Replace),
     /// The next version of an inode, if the name still belongs to it.
     Version(Entry, InodeId),
-    /// The content of an empty file.
-    Content(Entry, InodeId),
 }
 
 /// A whole file system in memory.
@@ -89,7 +87,10 @@ impl Model {
         self.files.insert(file, empty);
     }
 
-    fn transient(&mut self, file: InodeId) -> Result<(&mut Vec<Piece>, &mut Option<u64>), Refusal> {
+    pub(crate) fn transient(
+        &mut self,
+        file: InodeId,
+    ) -> Result<(&mut Vec<Piece>, &mut Option<u64>), Refusal> {
         match self.files.get_mut(&file) {
             Some(File::Transient { content, unproved }) => Ok((content, unproved)),
             Some(File::Linked(_) | File::Symlink(_)) => Err(Refusal::NotTransient),
@@ -174,23 +175,6 @@ impl Model {
                 self.check_current(at, *of)?;
                 (file, at, Replace::Files)
             }
-            Target::Content(at, of) => {
-                self.check_current(at, *of)?;
-                if of.is_directory() {
-                    return Err(Refusal::Invalid(InvalidArgument::Kind));
-                }
-                match self.files.get(of) {
-                    Some(File::Linked(known)) if known.is_empty() => {}
-                    Some(File::Symlink(_)) => return Err(Refusal::Invalid(InvalidArgument::Kind)),
-                    Some(File::Linked(_) | File::Transient { .. }) | None => {
-                        return Err(Refusal::Changed);
-                    }
-                }
-                self.forget(file);
-                self.modes.remove(of);
-                self.files.insert(*of, content);
-                return Ok(*of);
-            }
         };
         self.modes.remove(&inode);
         self.files.insert(inode, content);
@@ -225,7 +209,7 @@ impl Model {
         Ok(())
     }
 
-    fn free_reserved(&mut self, file: InodeId) {
+    pub(crate) fn free_reserved(&mut self, file: InodeId) {
         for directory in self.directories.values_mut() {
             directory.reserved.retain(|_, holder| *holder != file);
         }

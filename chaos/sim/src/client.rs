@@ -73,6 +73,11 @@ impl Client {
         }
     }
 
+    /// The number in the ids of its changes.
+    pub const fn number(&self) -> u64 {
+        self.id
+    }
+
     /// Names the next change.
     pub fn next_id(&self) -> RequestId {
         let sequence = self.sequence.get() + 1;
@@ -185,6 +190,16 @@ impl Client {
                 other => return other,
             }
         }
+    }
+
+    /// Sends a request that is neither a query nor a change.
+    pub async fn send(
+        &self,
+        shard: ShardId,
+        request: ShardRequest,
+        deadline_us: u64,
+    ) -> Outcome<ShardReply> {
+        decided(self.ask_shard(shard, request, deadline_us).await?)
     }
 
     async fn ask_shard(

@@ -7,6 +7,7 @@ use eggs_gc::planning::{PassFacts, PassSchedule};
 use eggs_gc::{Cluster, Erasure, PassMemory, PassResult};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{GarbageBlock, ShardChange, ShardQuery, ShardReply, Usage};
 use eggs_proto::{FileTime, GroupId, InodeId, MacTag, ShardId};
 
@@ -94,6 +95,12 @@ impl Cluster for Simulated {
             .change(shard, change, deadline_us)
             .await
             .map_err(error)
+    }
+
+    async fn set_aside(&self, file: InodeId, place: EntryName) -> Result<(), ClientError> {
+        let operation = CdcOperation::SetAside { file, place };
+        let answer = self.0.transact(operation, self.0.deadline(PATIENCE_S));
+        answer.await.map(drop).map_err(error)
     }
 
     async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {

@@ -8,6 +8,7 @@ use eggs_proto::shard::ShardReply;
 use eggs_proto::{
     BlockServiceId, CallError, CallResult, GroupId, NodeId, Refusal, RequestId, decode,
 };
+use eggs_shard::leader::Fate as ChangeFate;
 
 use crate::group::{Batch, Known, Proposal, Waiter};
 use crate::message::Response;
@@ -44,12 +45,13 @@ impl World {
             Fate::CommittedUnknown => {
                 self.coverage
                     .hit("log: committed after its leader was gone");
-                self.give_up(process, &batch);
+                self.give_up((process, group), &batch);
+                self.group(group).late_commits += 1;
                 self.commit(group, process, batch.proposals, false);
             }
             Fate::Lost => {
                 self.coverage.hit("log: lost with its leader");
-                self.give_up(process, &batch);
+                self.give_up((process, group), &batch);
             }
             Fate::Stalled => {
                 let event = Event::Commit {
@@ -78,7 +80,9 @@ impl World {
         };
         let leads = known.leader == Some(process);
         if same && leads {
-            return if self.has_majority(process, &known.members) {
+            let (term, until_us) = known.leader_lease;
+            let is_free = term == known.term || self.now_us >= until_us;
+            return if is_free && self.has_majority(process, &known.members) {
                 Fate::Committed
             } else {
                 Fate::Stalled
@@ -92,7 +96,7 @@ impl World {
     }
 
     /// Tells waiting callers that the outcome is unknown.
-    fn give_up(&mut self, process: NodeId, batch: &Batch) {
+    fn give_up(&mut self, (process, group): (NodeId, GroupId), batch: &Batch) {
         let alive = self
             .processes
             .get(&process)
@@ -105,6 +109,9 @@ impl World {
                 Waiter::Nobody => {}
                 Waiter::Task(slot) => slot.fill(None),
                 Waiter::Caller(caller) => {
+                    if let Some(shard) = group.shard() {
+                        self.change_ended((process, shard), *caller, ChangeFate::Unknown);
+                    }
                     let error = CallError::NotLeader { leader: None };
                     let response = refuse(&proposal.known, error);
                     self.respond(process, *caller, response);
@@ -192,8 +199,11 @@ impl World {
             eggs_shard::finish(&mut reply, &|service| keys.get(&service).cloned());
             reply
         });
-        let response = Response::Shard(finished.map_err(CallError::Refused));
-        self.respond(process, caller, response);
+        let answer = finished.map_err(CallError::Refused);
+        if let Some(shard) = group.shard() {
+            self.change_ended((process, shard), caller, ChangeFate::of(&answer));
+        }
+        self.respond(process, caller, Response::Shard(answer));
     }
 
     fn answer_cdc(&mut self, process: NodeId, caller: Caller, reply: &[u8]) {

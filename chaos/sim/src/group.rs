@@ -100,6 +100,11 @@ pub struct Group {
     pub leader: Option<NodeId>,
     /// Number of leaders so far.
     pub term: u64,
+    /// The term of the last leader lease, and its end in true time. No later leader commits before.
+    pub leader_lease: (u64, u64),
+    /// Batches of deposed leaders that were committed. Raft would have decided them before the next
+    /// leader serves, so leases do not cover them.
+    pub late_commits: u64,
     /// The state after all committed commands.
     pub state: MemoryStore,
     /// Whether the state changed since the last check.
@@ -147,6 +152,8 @@ impl Group {
             members: members(id),
             leader: None,
             term: 0,
+            leader_lease: (0, 0),
+            late_commits: 0,
             state: MemoryStore::default(),
             changed: false,
             queues: BTreeMap::new(),

@@ -1,9 +1,10 @@
 //! Deterministic simulation of a whole cluster in one thread. Time and random numbers are
 //! arguments.
 //!
-//! The state machines of shards, coordinator and registry are the production code. The replicated
-//! log ([`group`]), network, clocks and disks are models. Clients, the transaction driver and the
-//! collector are tasks of a small executor ([`tasks`]). All events pass one queue ([`world`]).
+//! The state machines of shards, coordinator and registry, and the rules of a shard's leader, are
+//! the production code. The replicated log ([`group`]), network, clocks and disks are models.
+//! Clients, the transaction driver and the collector are tasks of a small executor ([`tasks`]). All
+//! events pass one queue ([`world`]).
 //!
 //! [`run()`] executes a [`Plan`] of operations and faults, which the seed determines. The
 //! [`oracle`] checks each committed command, each read and each answer. It reports the first
@@ -24,6 +25,8 @@ mod expected;
 mod faults;
 pub mod group;
 mod healer;
+mod leader;
+mod limits;
 mod message;
 mod network;
 mod operations;

@@ -78,6 +78,14 @@ pub enum Operation {
     Cheat,
     /// Rebuilds lost blocks of a file.
     Heal,
+    /// Appends to a file, extends it or replaces its content.
+    Edit,
+    /// Saves a draft and ends it, while another client looks for its file.
+    Draft,
+    /// Takes an advisory lock.
+    Lock,
+    /// Takes a lease of a directory, uses it and renews it.
+    Lease,
 }
 
 /// Kinds of fault.
@@ -136,7 +144,7 @@ pub struct Plan {
     pub versions_count: bool,
 }
 
-const OPERATIONS: [(Operation, u64); 20] = [
+const OPERATIONS: [(Operation, u64); 24] = [
     (Operation::CreateFile, 14),
     (Operation::WriteFile, 12),
     (Operation::Symlink, 3),
@@ -157,6 +165,10 @@ const OPERATIONS: [(Operation, u64); 20] = [
     (Operation::Xattrs, 10),
     (Operation::Cheat, 2),
     (Operation::Heal, 6),
+    (Operation::Edit, 8),
+    (Operation::Draft, 6),
+    (Operation::Lock, 3),
+    (Operation::Lease, 3),
 ];
 
 const FAULTS: [(Fault, u64); 13] = [

@@ -7,13 +7,15 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{SetPolicy, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{
-    GroupId, InodeId, Name, NodeId, Policy, ProcessRole, Refusal, RequestId, ShardId,
-    SnapshotPolicy, decode, encode,
+    AccessRight, ClientIdentity, GroupId, IdentityRoot, InodeId, Name, NodeId, Policy, ProcessRole,
+    QuotaLimits, Refusal, RenewalRule, RequestId, ShardId, SnapshotPolicy, Time, decode, encode,
 };
+use eggs_registry_state::RegistryCommand;
 use eggs_shard::PrepareContext;
 
 use crate::group::{Known, Proposal, Waiter};
 use crate::operations::ATTRIBUTES;
+use crate::run::RESTRICTED;
 use crate::world::World;
 
 /// Names that clients do not choose by themselves.
@@ -50,6 +52,49 @@ impl World {
                 }
             }
         }
+        self.set_limits();
+    }
+
+    /// Gives one directory a small quota, and restricts a client to writing in another one.
+    fn set_limits(&mut self) {
+        let made = NAMES.map(|text| {
+            let (dir, name) = (InodeId::ROOT, Name::new(text).ok()?);
+            self.oracle.names.get(&EntryName { dir, name })
+        });
+        let [Some(dir), Some(home), _] = made else {
+            return;
+        };
+        let limits = Some(QuotaLimits {
+            bytes_max: None,
+            files_max: Some(self.random.between(3, 40)),
+        });
+        let command = RegistryCommand::SetQuota { dir, limits };
+        let node = NodeId::new(ProcessRole::Registry, 0);
+        let header = CommandHeader {
+            now: self.clock(node),
+            request: None,
+        };
+        let body = encode(&command);
+        let proposal = Proposal {
+            command: Command { header, body },
+            known: Known::Registry(command),
+            waiter: Waiter::Nobody,
+        };
+        self.commit(GroupId::REGISTRY, node, vec![proposal], false);
+        let roots = [
+            (InodeId::ROOT, AccessRight::Read),
+            (home, AccessRight::Write),
+        ];
+        let identity = ClientIdentity {
+            name: "restricted".into(),
+            serial: 1,
+            roots: roots.map(|(dir, right)| IdentityRoot { dir, right }).into(),
+            uids: Vec::new(),
+            gids: Vec::new(),
+            expires: Time(u64::MAX),
+            renewal: RenewalRule::ByOperator,
+        };
+        self.identities.insert(RESTRICTED, identity);
     }
 
     /// Begins to make a directory, and goes on if it is going to be on this shard.
@@ -88,7 +133,7 @@ impl World {
                     | ShardRequest::QueryAny(_)
                     | ShardRequest::QueryPlaced { .. }
                     | ShardRequest::Lease(_)
-                    | ShardRequest::HoldName(_) => StepOutcome::Refused(Refusal::Unsupported),
+                    | ShardRequest::AwaitRecall(_) => StepOutcome::Refused(Refusal::Unsupported),
                 }
             } else {
                 StepOutcome::Refused(Refusal::NotFound)

@@ -10,6 +10,7 @@ use eggs_proto::{
 };
 use eggs_registry_state::Beat;
 
+use crate::leader::LeaderMemory;
 use crate::tasks::Slot;
 
 /// A caller that waits for a response.
@@ -44,6 +45,8 @@ pub struct Memory {
     /// Groups that it believes to lead. A deposed leader has a true time until which it believes
     /// this.
     pub leads: BTreeMap<GroupId, Option<u64>>,
+    /// Leases, recalls and waiting requests of shards.
+    pub(crate) leaders: BTreeMap<ShardId, LeaderMemory>,
     /// Its copy of the cluster map.
     pub map: Arc<ClusterMap>,
     /// Its copy of the keys of block services.

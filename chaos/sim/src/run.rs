@@ -23,6 +23,8 @@ use crate::world::{Action, Event, World};
 
 /// Number of clients.
 pub const CLIENTS: u32 = 8;
+/// One more client, which may only write below one directory. It runs one in 25 operations.
+pub const RESTRICTED: NodeId = NodeId::new(ProcessRole::Client, CLIENTS);
 /// Longest run of operations after the last fault, in seconds.
 const DAWDLE_S: u64 = 1500;
 /// Longest wait for open transactions, in seconds.
@@ -125,7 +127,7 @@ fn begin(config: &Config, keep_logs: bool) -> Run {
             &mut random,
         ))
     };
-    let clients = (0..CLIENTS).map(client).collect();
+    let clients = (0..=CLIENTS).map(client).collect();
     let node = NodeId::new(ProcessRole::Gc, 1);
     let server = Rc::new(Client::new(
         sim.clone(),
@@ -254,7 +256,7 @@ impl Run {
                     .with(|world| world.break_something(fault, item.dice, clock_ms_max));
             }
             What::Operate(operation) => {
-                let who = (item.dice % u64::from(CLIENTS)) as usize;
+                let who = (item.dice % u64::from(3 * CLIENTS + 1) / 3) as usize;
                 let client = match operation {
                     Operation::Meddle | Operation::SetService | Operation::Heal => {
                         self.server.clone()
@@ -276,6 +278,10 @@ impl Run {
                     | Operation::JuggleOver
                     | Operation::JuggleUnder
                     | Operation::Xattrs
+                    | Operation::Edit
+                    | Operation::Draft
+                    | Operation::Lock
+                    | Operation::Lease
                     | Operation::Cheat => self.clients[who].clone(),
                 };
                 self.sim.with(|world| world.open_operations += 1);

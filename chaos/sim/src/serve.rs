@@ -6,21 +6,25 @@ use eggs_machine::{Command, CommandHeader};
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::CdcRequest;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
-use eggs_proto::shard::{ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
-use eggs_proto::{CallError, GroupId, NodeId, Refusal, RequestId, ShardId, Time, encode};
+use eggs_proto::registry::{RegistryReply, RegistryRequest, SpaceLevel};
+use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
+use eggs_proto::{
+    CallError, CallResult, GroupId, NodeId, Refusal, RequestId, ShardId, Time, encode,
+};
 use eggs_registry_state::{Beat, ClusterView, Registration, RegistryCommand};
-use eggs_shard::{PrepareContext, QueryContext};
+use eggs_shard::leader::{Admission, admit};
+use eggs_shard::{PrepareContext, QueryContext, ShardCommand};
 
 use crate::coverage::label;
 use crate::group::{Known, Proposal, Waiter};
+use crate::leader::ArrivedRequest;
 use crate::message::{Request, Response};
 use crate::process::Caller;
 use crate::world::{Event, World};
 
 impl World {
     /// A question reaches a process.
-    pub(crate) fn serve(&mut self, caller: Caller, to: NodeId, request: Request) {
+    pub(crate) fn serve(&mut self, caller: Caller, to: NodeId, request: Request, deadline_us: u64) {
         let Some(process) = self.processes.get(&to).filter(|process| process.up) else {
             return;
         };
@@ -33,7 +37,14 @@ impl World {
             return self.respond(to, caller, refused);
         }
         match request {
-            Request::Shard { call, origin } => self.serve_shard(caller, to, call, origin),
+            Request::Shard { call, origin } => self.serve_shard(ArrivedRequest {
+                caller,
+                to,
+                call,
+                origin,
+                at_us: self.now_us,
+                deadline_us,
+            }),
             Request::Cdc(request) => self.serve_cdc(caller, to, request),
             Request::Registry(request) => self.serve_registry(caller, to, request),
             Request::Block(request) => self.serve_block(caller, to, request),
@@ -65,51 +76,25 @@ impl World {
         is_up(&node) && reached.count() * 2 > members.len()
     }
 
-    fn serve_shard(&mut self, caller: Caller, to: NodeId, call: ShardCall, origin: PeerRole) {
-        let (shard, group) = (call.shard, GroupId::of_shard(call.shard));
-        match call.request {
-            // Followers are not asked in the simulation: what they add is in the Raft layer, which
-            // is modelled there.
-            ShardRequest::Query(query)
-            | ShardRequest::QueryAny(query)
-            | ShardRequest::QueryPlaced { query, .. } => {
-                let answer = self.shard_query(to, shard, &query, origin);
-                self.respond(to, caller, Response::Shard(answer));
-            }
-            // Their rules have a search of their own, `chaos/model/tests/leases`.
-            ShardRequest::Lease(_) => {
-                self.respond(to, caller, Response::Shard(Ok(ShardReply::Leased(None))));
-            }
-            // Only mounts in containers send it.
-            ShardRequest::HoldName(_) => {
-                self.respond(to, caller, Response::Shard(Ok(ShardReply::Done)));
-            }
-            ShardRequest::Change { id, change }
-            | ShardRequest::ChangeFor { id, change, .. }
-            | ShardRequest::ChangePlaced { id, change, .. } => {
-                match self.prepare(to, shard, change.clone(), origin) {
-                    Ok(body) => {
-                        let known = Known::Shard { change, origin };
-                        self.propose_request(to, group, (Some(id), body), known, caller);
-                    }
-                    Err(error) => self.respond(to, caller, Response::Shard(Err(error))),
-                }
-            }
+    /// Refuses a read on a process that may no longer lead.
+    pub(crate) fn require_majority(&mut self, to: NodeId, shard: ShardId) -> CallResult<()> {
+        if self.may_read(to, GroupId::of_shard(shard)) {
+            return Ok(());
         }
+        self.coverage.hit("read refused without a majority");
+        Err(CallError::Unavailable("no lease".into()))
     }
 
-    fn shard_query(
+    /// Answers a query from the current state.
+    pub(crate) fn shard_query(
         &mut self,
         to: NodeId,
         shard: ShardId,
         query: &ShardQuery,
         origin: PeerRole,
-    ) -> eggs_proto::CallResult<ShardReply> {
+    ) -> CallResult<Result<ShardReply, Refusal>> {
         let group = GroupId::of_shard(shard);
-        if !self.may_read(to, group) {
-            self.coverage.hit("read refused without a majority");
-            return Err(CallError::Unavailable("no lease".into()));
-        }
+        self.require_majority(to, shard)?;
         let now = self.clock(to);
         let Some(keys) = self.processes.get(&to).map(|p| p.memory.keys.clone()) else {
             return Err(CallError::NotHosted);
@@ -127,12 +112,28 @@ impl World {
                     self.coverage.hit(format!("refused {asked}: {refusal}"));
                 }
                 self.watch_read(shard, query, &answer);
-                answer.map_err(CallError::Refused)
+                Ok(answer)
             }
             Err(fault) => {
                 self.violate(|| format!("{group}: {query:?} is a fault: {fault}"));
                 Err(CallError::NotHosted)
             }
+        }
+    }
+
+    /// The encoded command for a change: the change itself, or its refusal.
+    pub(crate) fn command(
+        &mut self,
+        to: NodeId,
+        shard: ShardId,
+        change: &ShardChange,
+        origin: PeerRole,
+    ) -> CallResult<Vec<u8>> {
+        let quota = self.check_quotas(to, shard, change);
+        match admit(eggs_shard::growth(change), origin, SpaceLevel::Ample, quota) {
+            Admission::Propose => self.prepare(to, shard, change.clone(), origin),
+            Admission::RefuseInLog(refusal) => Ok(encode(&ShardCommand::refused(refusal))),
+            Admission::RefuseAtOnce(refusal) => Err(refusal.into()),
         }
     }
 
@@ -408,7 +409,7 @@ impl World {
         &mut self,
         to: NodeId,
         request: &RegistryRequest,
-    ) -> eggs_proto::CallResult<RegistryReply> {
+    ) -> CallResult<RegistryReply> {
         if !self.may_read(to, GroupId::REGISTRY) {
             return Err(CallError::Unavailable("no lease".into()));
         }

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
-use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
+use eggs_proto::shard::{ShardChange, ShardReply};
+use eggs_proto::tree::FileWatch;
+use eggs_proto::{GroupId, ShardId};
 use eggs_shard::trees::{
     GATHER, ReportRound, ReportSchedule, RoundAction, RoundEvent, RoundResult, TreeWork, pending,
 };
 
-use crate::client::{Client, Failure};
+use crate::client::Client;
 use crate::tasks::Slot;
 use crate::world::{Event, World};
 
@@ -88,16 +89,10 @@ async fn round(
     let mut event = RoundEvent::Begun;
     loop {
         event = match round.next(event) {
-            RoundAction::Stat(files) => {
-                let mut found = Vec::new();
-                for file in files {
-                    found.push(stat(client, file).await);
-                }
-                RoundEvent::Found(found)
-            }
             RoundAction::Change(target, change) => {
                 let is_report = matches!(change, ShardChange::ReportTrees(_));
-                if is_report {
+                let is_watch = matches!(change, ShardChange::WatchFiles(_));
+                if is_report || is_watch || matches!(change, ShardChange::SettleTrees(_)) {
                     client.sim.with(|world| {
                         if world.random.permille(LATE_PERMILLE) {
                             let at_us = world.now_us + world.random.below(LATE_US_MAX);
@@ -106,7 +101,7 @@ async fn round(
                     });
                 }
                 let deadline_us = client.deadline(PATIENCE_S);
-                let reply = if is_report && fails(client) {
+                let reply = if (is_report || is_watch) && fails(client) {
                     None
                 } else {
                     client.change(target, change, deadline_us).await.ok()
@@ -124,19 +119,6 @@ async fn round(
 fn fails(client: &Client) -> bool {
     let sim = &client.sim;
     sim.with(|world| world.random.permille(FAILS_PERMILLE))
-}
-
-async fn stat(client: &Client, file: InodeId) -> Option<Result<ShardReply, Refusal>> {
-    if fails(client) {
-        return None;
-    }
-    let deadline_us = client.deadline(PATIENCE_S);
-    let query = ShardQuery::Stat { inode: file };
-    match client.query(file.shard(), query, deadline_us).await {
-        Ok(reply) => Some(Ok(reply)),
-        Err(Failure::Refused(refusal)) => Some(Err(refusal)),
-        Err(Failure::Block(_) | Failure::TooLate) => None,
-    }
 }
 
 impl World {
@@ -179,7 +161,7 @@ impl World {
 
     /// Checks that a complete round has left no file without a size. Otherwise only the next change
     /// of the shard would correct the totals.
-    fn check_complete(&mut self, client: &Client, shard: ShardId, wanted: &[(InodeId, InodeId)]) {
+    fn check_complete(&mut self, client: &Client, shard: ShardId, wanted: &[FileWatch]) {
         let is_leader = self.group(GroupId::of_shard(shard)).leader == Some(client.node);
         let process = self.processes.get(&client.node);
         let is_next = process.is_some_and(|process| process.memory.changed.contains(&shard));
@@ -187,7 +169,7 @@ impl World {
             return;
         }
         let left = self.owed(client, shard).unwrap_or_default().wanted;
-        if let Some((dir, file)) = left.iter().find(|pair| wanted.contains(pair)) {
+        if let Some(FileWatch { dir, file, .. }) = left.iter().find(|pair| wanted.contains(pair)) {
             self.violate(|| format!("the size of {file} in {dir} is not fetched again"));
         }
     }

@@ -5,8 +5,10 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BinaryHeap};
+use std::time::Instant;
 
-use eggs_proto::{BlockServiceId, GroupId, NodeId, ShardId, TransactionId};
+use eggs_proto::{BlockServiceId, ClientIdentity, GroupId, NodeId, ShardId, TransactionId};
+use eggs_shard::leader::RequestTicket;
 
 use crate::coverage::Coverage;
 use crate::disk::Disk;
@@ -48,6 +50,8 @@ pub enum Event {
     Timeout(u64),
     /// A task continues.
     Timer(Slot<()>),
+    /// A request that waits at the leader of a shard may go on.
+    Resume(NodeId, ShardId, RequestTicket),
     /// Replication of a batch ends, or would have ended.
     Commit {
         /// The group.
@@ -143,6 +147,10 @@ impl Ord for Queued {
 pub struct World {
     /// True time, in microseconds.
     pub now_us: u64,
+    /// Stands for time 0 where production code needs an `Instant`. Only differences count.
+    pub origin: Instant,
+    /// The restricted clients.
+    pub identities: BTreeMap<NodeId, ClientIdentity>,
     /// Random numbers for all parts without their own stream.
     pub random: Random,
     /// The network.
@@ -185,6 +193,8 @@ impl World {
         let network = Network::new(random.word());
         Self {
             now_us: BEGIN_US,
+            origin: Instant::now(),
+            identities: BTreeMap::new(),
             random,
             network,
             processes: BTreeMap::new(),
@@ -313,7 +323,7 @@ impl World {
                     };
                     self.after(stalled - self.now_us, event);
                 } else if self.now_us < deadline_us {
-                    self.serve(caller, to, request);
+                    self.serve(caller, to, request, deadline_us);
                 }
             }
             Event::Response { caller, response } => {
@@ -327,6 +337,7 @@ impl World {
                 }
             }
             Event::Timer(slot) => slot.fill(()),
+            Event::Resume(node, shard, ticket) => self.resume(node, shard, ticket),
             Event::Commit {
                 group,
                 process,

@@ -101,7 +101,12 @@ bugs! {
     service_taken_twice: ServiceTakenTwice, 120;
     last_name_takes_file: LastNameTakesFile, 120;
     first_reference_takes_file: FirstReferenceTakesFile, 120;
-    filled_twice: FilledTwice, 120;
+    outdated_base_accepted: OutdatedBaseAccepted, 120;
+    append_loses_tail: AppendLosesTail, 120;
+    draft_destroyed: DraftDestroyed, 120;
+    conflicting_lock_granted: ConflictingLockGranted, 120;
+    lease_not_awaited: LeaseNotAwaited, 120;
+    draft_not_recalled: DraftNotRecalled, 120;
     shared_blocks_discarded: SharedBlocksDiscarded, 120;
     sharers_not_healed: SharersNotHealed, 120;
     unanswered_step_done: UnansweredStepDone, 120;

@@ -401,7 +401,7 @@ pub enum CliVerb {
         /// The path it had.
         path: OsString,
     },
-    /// Show files that are being written, or were given up and not yet collected.
+    /// Show files that are being written, drafts, and files that were given up.
     #[command(name = "transient-files", alias = "transient_files")]
     TransientFiles,
     /// Count what is below a path, and what old versions in it hold. Changes are seen within
@@ -758,9 +758,9 @@ pub enum PolicyValue {
         #[arg(long, value_name = "AGE", value_parser = parse_age)]
         after: RetentionTime,
     },
-    /// Whether mounts let programs change files.
+    /// How mounts let programs change files.
     Edit {
-        /// With `on`, a change makes a new version.
+        /// What programs may do to a file that has content.
         state: crate::format::policy::EditState,
     },
     /// Data bytes of one stripe.

@@ -87,7 +87,7 @@ impl PartialFile {
         let found = new.file.metadata()?.len();
         new.written = new
             .checkpoint()
-            .filter(|bytes| *bytes <= found)
+            .filter(|bytes| *bytes <= found.min(source.size))
             .unwrap_or(0);
         new.is_kept = new.written > 0;
         if !new.is_kept && fremovexattr(&new.file, CHECKPOINT).is_ok() {
@@ -102,15 +102,9 @@ impl PartialFile {
         self.written
     }
 
-    /// Published content never changes. The time tells clusters apart.
+    /// A version only grows, so its size does not matter. The time tells clusters apart.
     fn source_id(&self) -> String {
-        let Attributes {
-            inode,
-            created,
-            size,
-            ..
-        } = self.source;
-        format!("{inode} {} {size} ", created.0)
+        format!("{} {} ", self.source.version, self.source.created.0)
     }
 
     fn checkpoint(&self) -> Option<u64> {
@@ -200,7 +194,7 @@ fn has_name(file: &File, path: &Path) -> bool {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use eggs_proto::{FileTime, InodeId};
+    use eggs_proto::{FileTime, InodeId, InodeKind, ShardId};
 
     use super::*;
 
@@ -216,6 +210,7 @@ pub(crate) mod tests {
         ctime: FileTime(0),
         atime: FileTime(0),
         created: FileTime(0),
+        version: InodeId::ROOT,
     };
 
     #[test]
@@ -226,7 +221,18 @@ pub(crate) mod tests {
             created: FileTime(1),
             ..SOURCE
         };
-        for (source, expected) in [(SOURCE, "abcde!"), (other, "!")] {
+        let grown = Attributes { size: 9, ..SOURCE };
+        let replaced = Attributes {
+            version: InodeId::new(InodeKind::File, ShardId(0), 9),
+            ..SOURCE
+        };
+        let cases = [
+            (SOURCE, "abcde!"),
+            (grown, "abcde!"),
+            (other, "!"),
+            (replaced, "!"),
+        ];
+        for (source, expected) in cases {
             let mut first = PartialFile::open(&target, &SOURCE).unwrap();
             first.append(b"abcde").unwrap();
             first.append(b"fg").unwrap();

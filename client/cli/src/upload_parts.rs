@@ -10,11 +10,13 @@
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
+use std::sync::Arc;
 
-use eggs_client::{Client, ClientError, FileWriter};
+use eggs_client::{Client, ClientError, FileReader, FileWriter};
 use eggs_proto::shard::Replace;
 use eggs_proto::{
-    AttributeChange, InodeId, Name, NewAttributes, PAGE_BYTES, QuotaCharge, Xattr, XattrName,
+    AttributeChange, ContentStamp, InodeId, Name, NewAttributes, PAGE_BYTES, QuotaCharge, Xattr,
+    XattrName,
 };
 
 use crate::context::attributes;
@@ -107,7 +109,17 @@ impl<'a> UploadParts<'a> {
         let found = self.client.stat(part).await.ok()?;
         let source = self.client.xattr(part, &self.source.name).await.ok()?;
         let is_own = found.uid == private().uid && found.mode & 0o077 == 0;
-        (is_own && found.size == self.bytes && source == self.source.value).then_some(part)
+        let is_unchanged = found.version == part && found.size == self.bytes;
+        (is_own && is_unchanged && source == self.source.value).then_some(part)
+    }
+
+    /// Reads a part as it was stored.
+    pub(crate) fn reader(&self, part: InodeId) -> Arc<FileReader> {
+        let content = ContentStamp {
+            version: part,
+            size: self.bytes,
+        };
+        self.client.reader(part, None, content)
     }
 
     /// Begins a part.

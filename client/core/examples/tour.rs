@@ -41,7 +41,7 @@ pub async fn tour(client: &Client) -> Result<(), Box<dyn Error>> {
         .link(&name, Replace::Never, AttributeChange::default())
         .await?;
 
-    // Resolve the path and read any range. Content never changes, so tasks may share a reader.
+    // Resolve the path and read any range. A reader keeps its content, and tasks may share it.
     let found = client.resolve("/tour/numbers", FollowLast::Yes).await?;
     assert_eq!(found.inode, linked.inode);
     let reader = client.open(found.inode).await?;

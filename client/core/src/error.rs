@@ -100,8 +100,8 @@ impl From<GroupError> for ClientError {
 /// Why a [`FileWriter`](crate::FileWriter) accepts no more data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClosedReason {
-    /// The file is linked and therefore immutable.
-    #[error("it is linked and immutable")]
+    /// The file is linked, so the writer takes no more.
+    #[error("it is linked already")]
     Linked,
     /// The writer was aborted.
     #[error("it was aborted")]

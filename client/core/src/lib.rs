@@ -1,4 +1,4 @@
-//! Client library of EggsFS: names, immutable files and storage policies.
+//! Client library of EggsFS: names, files and storage policies.
 //!
 //! [`Client`] finds the servers through the registry. It routes each request to the right Raft
 //! group and retries until it has an answer or the time-out passes. [`FileReader`] reads any range
@@ -127,14 +127,14 @@ pub use error::{ClientError, ClosedReason};
 pub use fsck::{Checked, FsckReport, FsckScope};
 pub use heal::{ExtentHealing, HealAction, HealEvent, Healed};
 pub use namespace::{
-    ClassStatistics, Intent, NameLock, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry,
-    TreeOptions, TreeWalk, Undeleted,
+    ClassStatistics, CommitTurn, Intent, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry,
+    TreeOptions, TreeWalk, Undeleted, was_shown,
 };
 pub use path::{FollowLast, NewEntry, OldEntry, Resolved, Versions};
 pub use read::{FileReader, RebuiltBlock, Sought};
 pub use read_from::{NotAReplica, ReadFrom};
 pub use size::parse_size;
-pub use write::{FileWriter, Linked, Publication};
+pub use write::{CommitTarget, FileWriter, Linked, Publication, ReplacedContent, SavedDraft};
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

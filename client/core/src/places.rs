@@ -7,8 +7,9 @@ use std::collections::HashMap;
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    Dentry, FilePlace, NewTransient, RemoveXattr, SetAttributes, SetXattr, ShardChange, ShardQuery,
-    ShardReply, ShareExtents, StartedFile,
+    CommitContent, Dentry, FilePlace, NewTransient, RemoveXattr, RenewDraft, SaveDraft,
+    SetAttributes, SetLocks, SetXattr, ShardChange, ShardQuery, ShardReply, ShareExtents,
+    StartedFile,
 };
 use eggs_proto::{Cookie, InodeId, Name};
 use parking_lot::Mutex;
@@ -113,7 +114,11 @@ pub(crate) const fn subject(change: &ShardChange) -> Option<InodeId> {
         ShardChange::SetAttributes(SetAttributes { inode, .. })
         | ShardChange::SetXattr(SetXattr { inode, .. })
         | ShardChange::RemoveXattr(RemoveXattr { inode, .. })
+        | ShardChange::Commit(CommitContent { file: inode, .. })
+        | ShardChange::SetLocks(SetLocks { file: inode, .. })
         | ShardChange::ShareExtents(ShareExtents { from: inode, .. }) => Some(*inode),
+        ShardChange::SaveDraft(SaveDraft { terms, .. })
+        | ShardChange::RenewDraft(RenewDraft { terms, .. }) => terms.replaces,
         _other => None,
     }
 }

@@ -9,36 +9,39 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use eggs_client::Sought;
-use eggs_proto::shard::Replace;
+use eggs_open_file::TableOwner;
+use eggs_proto::shard::{LockSpace, Replace};
 use eggs_proto::{AttributeChange, SpecialKind, Xattr};
 use fuser::{
     BsdFileFlags, CopyFileRangeFlags, FileHandle, Filesystem, FopenFlags, INodeNo, IoctlFlags,
     KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLseek, ReplyOpen,
-    ReplyStatfs, ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
+    ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek,
+    ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 
 use crate::acl;
 use crate::answers::{
-    GENERATION, STATFS_BYTES, answer_created, answer_empty, answer_made, answer_xattr, entry_name,
-    open_flags, shown_attr, ttl,
+    STATFS_BYTES, answer_attributes, answer_created, answer_empty, answer_lookup, answer_made,
+    answer_xattr, entry_name, open_flags,
 };
-use crate::attr::{file_attr, inode, new_time};
-use crate::backend::RenameRequest;
+use crate::attr::{inode, new_time};
+use crate::cluster::{RenameRequest, told};
 use crate::errno::Errno;
-use crate::file_locks::lock_kind;
 use crate::file_system::{Caller, FileSystem};
 use crate::interrupts::RequestInterrupts;
 use crate::mount_request::{MountOperation, MountRequest};
-use crate::ops::{CopyRequest, IoOrigin, SetattrRequest, WriteRequest};
-use crate::publication::TableOwner;
+use crate::ops::{CopyRequest, SetattrRequest, WriteRequest};
 use crate::xattrs::{self, XattrNamespace};
 
 mod kernel_options;
 mod listing;
+mod locks;
 mod tasks;
+
+pub(crate) use kernel_options::WRITE_BYTES_MAX;
+use locks::lock_of;
 
 /// Writes up to this size go into memory in the thread that reads requests, in bytes.
 const AT_ONCE_BYTES_MAX: usize = 64 << 10;
@@ -96,36 +99,26 @@ impl Filesystem for FuseAdapter {
         }
         let place = take!(entry_name(parent, name), reply);
         let caller = Caller::of(req);
-        let cache = self.fs.settings.cache;
-        self.query((request, req), &[place.dir], |fs| async move {
-            match fs.lookup(caller, place).await {
-                Ok(seen) => {
-                    reply.entry(&ttl(&seen, cache), &file_attr(&seen.attributes), GENERATION);
-                }
-                Err(errno) => reply.error(errno.into()),
-            }
+        self.query((request, req), &[], |fs| async move {
+            let lease = fs.lease_of(place.dir);
+            answer_lookup(&fs, reply, fs.lookup(caller, place).await, lease);
         });
     }
 
     fn forget(&self, req: &Request, ino: INodeNo, nlookup: u64) {
         let _request = MountRequest::new(MountOperation::Forget, req);
-        if let Ok(inode) = inode(ino) {
-            self.fs.forget(inode, nlookup);
-        }
+        self.fs.forget(ino, nlookup);
     }
 
     fn getattr(&self, req: &Request, ino: INodeNo, _fh: Option<FileHandle>, reply: ReplyAttr) {
         let request = MountRequest::new(MountOperation::Getattr, req);
         let inode = take!(inode(ino), reply);
         let caller = Caller::of(req);
-        let cache = self.fs.settings.cache;
-        self.query((request, req), &[inode], |fs| async move {
-            match fs.getattr_by(caller, inode).await {
-                Ok(seen) => {
-                    reply.attr(&ttl(&seen, cache), &shown_attr(&fs, &seen));
-                }
-                Err(errno) => reply.error(errno.into()),
-            }
+        // Each path leads through directories, so those do not wait for the closes in them.
+        let file = Some(inode).filter(|inode| !inode.is_directory());
+        self.query((request, req), file.as_slice(), |fs| async move {
+            let lease = fs.lease_of(inode);
+            answer_attributes(&fs, reply, fs.getattr_by(caller, ino).await, lease);
         });
     }
 
@@ -164,14 +157,9 @@ impl Filesystem for FuseAdapter {
             handle,
             attributes,
         };
-        let cache = self.fs.settings.cache;
         self.later(request, &[inode], |fs| async move {
-            match fs.setattr(caller, inode, change).await {
-                Ok(seen) => {
-                    reply.attr(&ttl(&seen, cache), &shown_attr(&fs, &seen));
-                }
-                Err(errno) => reply.error(errno.into()),
-            }
+            let lease = fs.lease_of(inode);
+            answer_attributes(&fs, reply, fs.setattr(caller, ino, change).await, lease);
         });
     }
 
@@ -180,7 +168,7 @@ impl Filesystem for FuseAdapter {
         let inode = take!(inode(ino), reply);
         self.caller(req);
         self.query((request, req), &[inode], |fs| async move {
-            match fs.read_link(inode).await {
+            match fs.cluster.client.read_link(inode).await.map_err(told) {
                 Ok(target) => reply.data(&target),
                 Err(errno) => reply.error(errno.into()),
             }
@@ -241,8 +229,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Rmdir, req);
         let place = take!(entry_name(parent, name), reply);
         self.caller(req);
-        let dir = self.fs.names.lock().inode(&place).unwrap_or(place.dir);
-        self.later(request, &[place.dir, dir], |fs| async move {
+        self.later(request, &[], |fs| async move {
             answer_empty(reply, fs.remove_directory(place).await);
         });
     }
@@ -313,7 +300,7 @@ impl Filesystem for FuseAdapter {
         let target = take!(entry_name(newparent, newname), reply);
         self.caller(req);
         self.later(request, &[inode, target.dir], |fs| async move {
-            answer_made(reply, fs.link(inode, target).await);
+            answer_made(reply, fs.link(ino, target).await);
         });
     }
 
@@ -329,7 +316,7 @@ impl Filesystem for FuseAdapter {
         let inode = take!(inode(ino), reply);
         let caller = self.caller(req);
         self.at_once(request, &[inode], |fs| async move {
-            match fs.open(caller, inode, flags.0).await {
+            match fs.open(caller, ino, flags.0).await {
                 Ok(opened) => reply.opened(FileHandle(opened.handle), open_flags(opened.kind)),
                 Err(errno) => reply.error(errno.into()),
             }
@@ -351,7 +338,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Create, req);
         let place = take!(entry_name(parent, name), reply);
         let caller = self.caller(req);
-        self.at_once(request, &[place.dir], |fs| async move {
+        self.at_once(request, &[], |fs| async move {
             answer_created(reply, fs.create(caller, place, mode, flags).await);
         });
     }
@@ -383,16 +370,15 @@ impl Filesystem for FuseAdapter {
         offset: u64,
         size: u32,
         _flags: OpenFlags,
-        lock_owner: Option<LockOwner>,
+        _lock_owner: Option<LockOwner>,
         reply: ReplyData,
     ) {
         let request = MountRequest::of_file(MountOperation::Read, req, fh);
         let interrupts = &self.interrupts;
-        let origin = IoOrigin::of_read(lock_owner);
         // Not in the thread that reads requests: it decodes and copies.
         self.later(request, &[], |fs| {
             interrupts.until_killed(req, async move {
-                match fs.read(fh.0, offset, size, origin).await {
+                match fs.read(fh.0, offset, size).await {
                     Ok(data) => reply.data(&data),
                     Err(errno) => reply.error(errno.into()),
                 }
@@ -417,10 +403,10 @@ impl Filesystem for FuseAdapter {
         let write = WriteRequest {
             handle: fh.0,
             // Pages that the kernel writes back belong to no process.
-            owner: TableOwner(lock_owner.map_or(0, |owner| owner.0)),
+            owner: (!write_flags.contains(WriteFlags::FUSE_WRITE_CACHE))
+                .then(|| lock_owner.map_or(TableOwner::UNKNOWN, |owner| TableOwner(owner.0))),
             offset,
             flags: flags.0,
-            origin: IoOrigin::of_write(write_flags),
             data: Bytes::copy_from_slice(data),
         };
         let work = |fs: Arc<FileSystem>| async move {
@@ -447,13 +433,8 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::of_file(MountOperation::Flush, req, fh);
         let caller = self.caller(req);
         let owner = TableOwner(lock_owner.0);
-        let unseen = (caller.pid == 0).then(|| self.interrupts.watch_signals(req));
         self.later(request, &[], |fs| async move {
-            let flushed = match unseen {
-                Some(interrupted) => fs.flush_unseen(interrupted, fh.0, owner).await,
-                None => fs.flush(caller, fh.0, owner).await,
-            };
-            answer_empty(reply, flushed);
+            answer_empty(reply, fs.flush(caller, fh.0, owner).await);
         });
     }
 
@@ -468,13 +449,8 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEmpty,
     ) {
         let request = MountRequest::of_file(MountOperation::Release, req, fh);
-        // Here, not in the task: what the kernel sends next has to wait for it.
-        let ending = self.fs.release(fh.0);
         self.at_once(request, &[], |fs| async move {
-            if let Some(ending) = ending {
-                fs.finish(ending).await;
-            }
-            let _ = fs.unlock_in_cluster(fh.0).await; // no process waits for the result
+            fs.release(fh.0).await;
             reply.ok();
         });
     }
@@ -482,21 +458,49 @@ impl Filesystem for FuseAdapter {
     fn flock(
         &self,
         req: &Request,
-        ino: INodeNo,
+        _ino: INodeNo,
         fh: FileHandle,
-        _lock_owner: LockOwner,
+        owner: LockOwner,
         typ: i32,
-        _pid: u32,
+        pid: u32,
         sleep: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Flock, req, fh);
-        let inode = take!(inode(ino), reply);
-        let kind = take!(lock_kind(typ), reply);
-        let waits_until = sleep.then(|| self.interrupts.watch_signals(req));
-        self.at_once(request, &[], |fs| async move {
-            answer_empty(reply, fs.flock((inode, fh.0), kind, waits_until).await);
-        });
+        let lock = lock_of(LockSpace::Flock, (fh, owner, pid), (0, u64::MAX));
+        self.set_lock(req, lock, (typ, sleep), reply);
+    }
+
+    fn getlk(
+        &self,
+        req: &Request,
+        _ino: INodeNo,
+        fh: FileHandle,
+        owner: LockOwner,
+        start: u64,
+        end: u64,
+        typ: i32,
+        pid: u32,
+        reply: ReplyLock,
+    ) {
+        let lock = lock_of(LockSpace::Record, (fh, owner, pid), (start, end));
+        self.test_lock(req, lock, typ, reply);
+    }
+
+    fn setlk(
+        &self,
+        req: &Request,
+        _ino: INodeNo,
+        fh: FileHandle,
+        owner: LockOwner,
+        start: u64,
+        end: u64,
+        typ: i32,
+        pid: u32,
+        sleep: bool,
+        reply: ReplyEmpty,
+    ) {
+        let lock = lock_of(LockSpace::Record, (fh, owner, pid), (start, end));
+        self.set_lock(req, lock, (typ, sleep), reply);
     }
 
     fn fsync(
@@ -530,7 +534,7 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::new(MountOperation::Readdir, req);
         let inode = take!(inode(ino), reply);
-        let directory = take!(self.fs.directory(fh.0), reply);
+        let directory = take!(self.fs.handles.directory(fh.0), reply);
         self.query((request, req), &[inode], |fs| async move {
             listing::names(&fs, &directory, offset, reply).await;
         });
@@ -546,7 +550,7 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::new(MountOperation::Readdirplus, req);
         let inode = take!(inode(ino), reply);
-        let directory = take!(self.fs.directory(fh.0), reply);
+        let directory = take!(self.fs.handles.directory(fh.0), reply);
         self.query((request, req), &[inode], |fs| async move {
             listing::entries(&fs, &directory, offset, reply).await;
         });
@@ -561,7 +565,7 @@ impl Filesystem for FuseAdapter {
         reply: ReplyEmpty,
     ) {
         let _request = MountRequest::new(MountOperation::Releasedir, req);
-        self.fs.close_directory(fh.0);
+        self.fs.handles.remove(fh.0);
         reply.ok();
     }
 
@@ -575,16 +579,13 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::new(MountOperation::Fsyncdir, req);
         let inode = take!(inode(ino), reply);
-        self.at_once(request, &[], |fs| async move {
-            answer_empty(reply, fs.sync_directory(inode).await);
-        });
+        self.at_once(request, &[inode], |_| async move { reply.ok() });
     }
 
     fn statfs(&self, req: &Request, ino: INodeNo, reply: ReplyStatfs) {
         let request = MountRequest::new(MountOperation::Statfs, req);
-        let inode = take!(inode(ino), reply);
         self.query((request, req), &[], |fs| async move {
-            match fs.space(inode).await {
+            match fs.space(ino).await {
                 Ok(space) => {
                     let unit = u64::from(STATFS_BYTES);
                     let free = space.free_bytes / unit;
@@ -622,7 +623,7 @@ impl Filesystem for FuseAdapter {
             && let Some(permissions) = acl::permissions(value)
         {
             return self.later(request, &[inode], |fs| async move {
-                answer_empty(reply, fs.set_permissions(caller, inode, permissions).await);
+                answer_empty(reply, fs.set_permissions(caller, ino, permissions).await);
             });
         }
         let name = take!(XattrNamespace::writable(name.as_bytes()), reply);
@@ -630,7 +631,7 @@ impl Filesystem for FuseAdapter {
         let value = value.to_vec();
         self.later(request, &[inode], |fs| async move {
             let xattr = Xattr { name, value };
-            answer_empty(reply, fs.set_xattr(inode, xattr, mode).await);
+            answer_empty(reply, fs.set_xattr(ino, xattr, mode).await);
         });
     }
 
@@ -641,7 +642,7 @@ impl Filesystem for FuseAdapter {
         let inode = take!(inode(ino), reply);
         self.caller(req);
         self.query((request, req), &[inode], |fs| async move {
-            answer_xattr(reply, size, fs.get_xattr(inode, &name).await);
+            answer_xattr(reply, size, fs.get_xattr(ino, &name).await);
         });
     }
 
@@ -650,7 +651,7 @@ impl Filesystem for FuseAdapter {
         let inode = take!(inode(ino), reply);
         let caller = self.caller(req);
         self.query((request, req), &[inode], |fs| async move {
-            answer_xattr(reply, size, fs.list_xattrs(caller, inode).await);
+            answer_xattr(reply, size, fs.list_xattrs(caller, ino).await);
         });
     }
 
@@ -663,7 +664,7 @@ impl Filesystem for FuseAdapter {
         let inode = take!(inode(ino), reply);
         self.caller(req);
         self.later(request, &[inode], |fs| async move {
-            answer_empty(reply, fs.remove_xattr(inode, &name).await);
+            answer_empty(reply, fs.remove_xattr(ino, &name).await);
         });
     }
 
@@ -679,9 +680,9 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::of_file(MountOperation::Fallocate, req, fh);
         let caller = self.caller(req);
-        let range = offset..offset.saturating_add(length);
+        let end = offset.saturating_add(length);
         self.later(request, &[], |fs| async move {
-            answer_empty(reply, fs.allocate(caller, fh.0, range, mode).await);
+            answer_empty(reply, fs.allocate(caller, fh.0, end, mode).await);
         });
     }
 
@@ -699,7 +700,7 @@ impl Filesystem for FuseAdapter {
         reply: ReplyWrite,
     ) {
         let request = MountRequest::of_file(MountOperation::CopyFileRange, req, fh_in);
-        let caller = self.caller(req);
+        self.caller(req);
         let copy = CopyRequest {
             source: fh_in.0,
             source_offset: offset_in,
@@ -708,7 +709,7 @@ impl Filesystem for FuseAdapter {
             len: len.min(COPY_BYTES_MAX.into()),
         };
         self.later(request, &[], |fs| async move {
-            match fs.copy_range(caller, copy).await {
+            match fs.copy_range(copy).await {
                 Ok(copied) => reply.written(copied as u32), // as limited above
                 Err(errno) => reply.error(errno.into()),
             }

@@ -6,15 +6,15 @@ use std::time::{Duration, SystemTime};
 
 use eggs_proto::{Attributes, InodeId, InodeKind, Name};
 use fuser::{
-    FileAttr, FileHandle, FopenFlags, Generation, INodeNo, ReplyCreate, ReplyEmpty, ReplyEntry,
-    ReplyXattr, Request,
+    FileAttr, FileHandle, FopenFlags, Generation, INodeNo, ReplyAttr, ReplyCreate, ReplyEmpty,
+    ReplyEntry, ReplyXattr, Request,
 };
 
 use crate::attr::{file_attr, file_type, inode, node, short_number};
 use crate::directory::{DirectoryItem, ItemTaken};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::ops::{OpenedAs, OpenedFile, SeenAttributes};
+use crate::ops::{LeaseEnd, OpenedAs, OpenedFile, SeenAttributes};
 use eggs_proto::cdc::EntryName;
 
 /// Block size of `statfs`, in bytes.
@@ -36,29 +36,39 @@ pub(crate) fn shown_number(fs: &FileSystem, inode: InodeId) -> INodeNo {
 /// Attributes for `stat`, where the kernel passes the inode number on to programs.
 pub(crate) fn shown_attr(fs: &FileSystem, seen: &SeenAttributes) -> FileAttr {
     FileAttr {
-        ino: shown_number(fs, seen.number),
+        ino: shown_number(fs, seen.attributes.inode),
         ..file_attr(&seen.attributes)
     }
 }
 
-/// How long the kernel may use attributes. The mount has to see each lookup of a hard link, because
-/// an open does not say which name it changes.
-pub(crate) fn ttl(seen: &SeenAttributes, cache: Duration) -> Duration {
-    let is_link = seen.attributes.links > 1 && !seen.attributes.inode.is_directory();
-    if seen.pending || is_link {
+/// Attributes for an entry, where the kernel takes the number for that of the node.
+pub(crate) fn entry_attr(seen: &SeenAttributes) -> FileAttr {
+    FileAttr {
+        ino: seen.node,
+        ..file_attr(&seen.attributes)
+    }
+}
+
+/// How long the kernel may use attributes by `--cache-ms`.
+pub(crate) const fn ttl(seen: &SeenAttributes, cache: Duration) -> Duration {
+    if seen.is_volatile {
         Duration::ZERO
     } else {
         cache
     }
 }
 
-/// Attributes of a listed entry, and how long the kernel may use them.
-pub(crate) fn listed(fs: &FileSystem, attributes: Attributes) -> (fuser::FileAttr, Duration) {
-    let seen = SeenAttributes {
-        pending: fs.files.get(attributes.inode).is_some(),
-        ..SeenAttributes::published(fs.backlog.shown(attributes))
-    };
-    (file_attr(&seen.attributes), ttl(&seen, fs.settings.cache))
+/// Attributes of a listed entry. An open node keeps its own, and the next lookup chooses one.
+pub(crate) fn listed(fs: &FileSystem, attributes: Attributes) -> SeenAttributes {
+    let seen = SeenAttributes::closed(attributes);
+    let own = fs
+        .files
+        .get(seen.node)
+        .and_then(|open| open.view.lock().attributes);
+    match own {
+        None if fs.files.nodes_of(attributes.inode).is_empty() => seen,
+        own => SeenAttributes::open(seen.node, own.unwrap_or(attributes)),
+    }
 }
 
 impl From<Errno> for fuser::Errno {
@@ -106,20 +116,64 @@ pub(crate) fn answer_xattr(reply: ReplyXattr, size: u32, outcome: FsResult<Vec<u
     }
 }
 
-/// Answers with what was made.
-pub(crate) fn answer_made(reply: ReplyEntry, outcome: FsResult<Attributes>) {
+/// Answers a lookup. The kernel keeps a name for as long as the lease of its directory lasts, also
+/// a missing one. It asks each time for that of a file, whose node depends on its version.
+pub(crate) fn answer_lookup(
+    fs: &FileSystem,
+    reply: ReplyEntry,
+    outcome: FsResult<SeenAttributes>,
+    lease: LeaseEnd,
+) {
     match outcome {
-        Ok(made) => reply.entry(&Duration::ZERO, &file_attr(&made), GENERATION),
+        Ok(seen) => {
+            let kept = ttl(&seen, fs.settings.cache);
+            let name = match seen.attributes.inode.kind() {
+                InodeKind::File => kept,
+                InodeKind::Directory | InodeKind::Symlink => kept.max(lease.left()),
+            };
+            reply.entry_with_ttls(&kept, &name, &entry_attr(&seen), GENERATION);
+        }
+        Err(Errno::NOENT) if !lease.left().is_zero() => {
+            let missing = FileAttr {
+                ino: INodeNo(0),
+                ..nothing_known(InodeId::ROOT)
+            };
+            reply.entry(&lease.left(), &missing, GENERATION);
+        }
+        Err(errno) => reply.error(errno.into()),
+    }
+}
+
+/// Answers with attributes. The kernel keeps those of a directory for as long as its lease lasts.
+pub(crate) fn answer_attributes(
+    fs: &FileSystem,
+    reply: ReplyAttr,
+    outcome: FsResult<SeenAttributes>,
+    lease: LeaseEnd,
+) {
+    match outcome {
+        Ok(seen) => {
+            let kept = ttl(&seen, fs.settings.cache).max(lease.left());
+            reply.attr(&kept, &shown_attr(fs, &seen));
+        }
+        Err(errno) => reply.error(errno.into()),
+    }
+}
+
+/// Answers with what was made.
+pub(crate) fn answer_made(reply: ReplyEntry, outcome: FsResult<SeenAttributes>) {
+    match outcome {
+        Ok(made) => reply.entry(&Duration::ZERO, &entry_attr(&made), GENERATION),
         Err(errno) => reply.error(errno.into()),
     }
 }
 
 /// Answers with a file that was made and opened.
-pub(crate) fn answer_created(reply: ReplyCreate, outcome: FsResult<(Attributes, OpenedFile)>) {
+pub(crate) fn answer_created(reply: ReplyCreate, outcome: FsResult<(SeenAttributes, OpenedFile)>) {
     match outcome {
         Ok((made, opened)) => reply.created(
             &Duration::ZERO,
-            &file_attr(&made),
+            &entry_attr(&made),
             GENERATION,
             FileHandle(opened.handle),
             open_flags(opened.kind),
@@ -131,8 +185,8 @@ pub(crate) fn answer_created(reply: ReplyCreate, outcome: FsResult<(Attributes, 
 /// How the kernel treats an open file.
 pub(crate) const fn open_flags(kind: OpenedAs) -> FopenFlags {
     match kind {
-        OpenedAs::Immutable => FopenFlags::FOPEN_KEEP_CACHE.union(FopenFlags::FOPEN_NOFLUSH),
-        OpenedAs::Uncached => FopenFlags::FOPEN_NOFLUSH,
+        OpenedAs::Cached => FopenFlags::FOPEN_KEEP_CACHE.union(FopenFlags::FOPEN_NOFLUSH),
+        OpenedAs::CachedWithLocks => FopenFlags::FOPEN_KEEP_CACHE,
         OpenedAs::Direct => FopenFlags::FOPEN_DIRECT_IO,
     }
 }

@@ -14,6 +14,12 @@ use crate::errno::{Errno, FsResult};
 /// enough for a buffer per open file.
 const IO_BYTES: u32 = 128 << 10;
 
+/// An inode number has this many bits. Those above tell the nodes of one file apart, so a file
+/// handle needs no table.
+const INODE_BITS: u32 = 53;
+/// Most nodes of one file.
+pub const NODES_MAX: u64 = 1 << (u64::BITS - INODE_BITS);
+
 /// The number by which the kernel knows an inode.
 pub fn node(inode: InodeId) -> INodeNo {
     if inode == InodeId::ROOT {
@@ -21,6 +27,11 @@ pub fn node(inode: InodeId) -> INodeNo {
     } else {
         INodeNo(inode.get())
     }
+}
+
+/// A node of an inode. The first one is [`node`].
+pub fn further_node(inode: InodeId, number: u64) -> INodeNo {
+    INodeNo(node(inode).0 | number << INODE_BITS)
 }
 
 /// A number of 32 bits for programs that know no others, never 0. Files that one shard made one
@@ -35,7 +46,7 @@ pub fn inode(node: INodeNo) -> FsResult<InodeId> {
     if node == INodeNo::ROOT {
         return Ok(InodeId::ROOT);
     }
-    InodeId::try_from(node.0).map_err(|_| Errno::STALE)
+    InodeId::try_from(node.0 % (1 << INODE_BITS)).map_err(|_| Errno::STALE)
 }
 
 /// What the kernel calls this kind. `mode` tells special files from symlinks.
@@ -136,21 +147,6 @@ pub fn changed(old: Attributes, change: AttributeChange) -> Attributes {
         atime: known(change.atime, old.atime),
         ctime: now,
         ..old
-    }
-}
-
-/// One change instead of two.
-pub fn merged(first: AttributeChange, second: AttributeChange) -> AttributeChange {
-    let fixed = |time: NewTime| match time {
-        NewTime::Now => NewTime::At(now()),
-        NewTime::At(time) => NewTime::At(time),
-    };
-    AttributeChange {
-        mode: second.mode.or(first.mode),
-        uid: second.uid.or(first.uid),
-        gid: second.gid.or(first.gid),
-        mtime: second.mtime.map(fixed).or(first.mtime),
-        atime: second.atime.map(fixed).or(first.atime),
     }
 }
 

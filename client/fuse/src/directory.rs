@@ -9,9 +9,9 @@
 use std::collections::VecDeque;
 
 use eggs_proto::shard::{Dentry, DirectoryCursor, ListEntry};
-use eggs_proto::{InodeId, Name, NameHash, Time};
+use eggs_proto::{Attributes, InodeId, Name, NameHash, Time};
 
-use crate::backend::{ListDetail, ListFrom, StorageBackend};
+use crate::cluster::{Cluster, ListDetail};
 use crate::errno::FsResult;
 use crate::open_files::OpenFiles;
 
@@ -63,9 +63,9 @@ impl OpenDirectory {
     }
 
     /// Hands out entries after `offset`, each with its own offset, until `take` refuses one.
-    pub async fn read(
+    pub(crate) async fn read(
         &self,
-        (backend, files): (&dyn StorageBackend, &OpenFiles),
+        (cluster, files): (&Cluster, &OpenFiles),
         detail: ListDetail,
         offset: u64,
         mut take: impl FnMut(u64, DirectoryItem<'_>) -> ItemTaken + Send,
@@ -101,8 +101,10 @@ impl OpenDirectory {
                 return Ok(());
             }
             let from = cursor.after.clone();
-            cursor.fetch(backend, self.dir, detail).await?;
-            cursor.merge(files, self.dir, from.as_ref());
+            // Taken first: a file that is shown meanwhile is in one of the two.
+            let new_files = files.in_directory(self.dir);
+            cursor.fetch(cluster, self.dir, detail).await?;
+            cursor.merge(new_files, from.as_ref());
         }
     }
 }
@@ -130,19 +132,10 @@ impl Cursor {
         };
     }
 
-    async fn fetch(
-        &mut self,
-        backend: &dyn StorageBackend,
-        dir: InodeId,
-        detail: ListDetail,
-    ) -> FsResult<()> {
-        let from = ListFrom {
-            dir,
-            after: self.after.clone(),
-            limit: FETCH,
-            detail,
-        };
-        let listing = backend.list(from).await?;
+    async fn fetch(&mut self, cluster: &Cluster, dir: InodeId, detail: ListDetail) -> FsResult<()> {
+        let listing = cluster
+            .list(dir, (self.after.clone(), FETCH), detail)
+            .await?;
         if let Some(last) = listing.entries.last() {
             self.after = Some(DirectoryCursor {
                 hash: last.hash,
@@ -150,7 +143,7 @@ impl Cursor {
             });
         } else if listing.more {
             // Everything listed was gone a moment later; names alone are not looked at twice.
-            return Box::pin(self.fetch(backend, dir, ListDetail::Names)).await;
+            return Box::pin(self.fetch(cluster, dir, ListDetail::Names)).await;
         }
         self.finished = !listing.more;
         self.buffered = listing.entries.into();
@@ -158,8 +151,11 @@ impl Cursor {
     }
 
     /// Adds the files that only this mount knows to what was fetched from a place on.
-    fn merge(&mut self, files: &OpenFiles, dir: InodeId, from: Option<&DirectoryCursor>) {
-        let mut written = files.in_directory(dir);
+    fn merge(
+        &mut self,
+        mut written: Vec<((NameHash, Name), Attributes)>,
+        from: Option<&DirectoryCursor>,
+    ) {
         written.retain(|(key, _)| {
             let begun = from.is_none_or(|from| is_after(key, from));
             let reached = self.finished || !self.after.as_ref().is_some_and(|to| is_after(key, to));
@@ -169,9 +165,9 @@ impl Cursor {
             let entry = ListEntry {
                 hash,
                 dentry: Dentry {
-                    inode: file.node,
+                    inode: file.inode,
                     created: Time(0),
-                    attributes: Some(file.attributes()),
+                    attributes: Some(file),
                 },
                 name,
             };

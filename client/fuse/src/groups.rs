@@ -46,11 +46,10 @@ impl FileSystem {
         dir: InodeId,
         mode: u32,
     ) -> FsResult<NewAttributes> {
-        self.changes_sent(dir).await;
         let group = match self.groups.get(dir) {
             Some(group) => group,
             None => {
-                self.groups.note(&self.backend.stat(dir).await?);
+                self.groups.note(&self.cluster.stat(dir).await?);
                 self.groups.get(dir).flatten()
             }
         };

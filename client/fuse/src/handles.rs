@@ -1,109 +1,62 @@
 //! Open files and directories by the number that the kernel carries for us.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
-use eggs_proto::InodeId;
 use parking_lot::Mutex;
 
-use crate::backend::{ContentReader, StorageBackend};
 use crate::directory::OpenDirectory;
-use crate::errno::FsResult;
-use crate::publication::Access;
-use crate::shared_file::SharedFile;
-
-/// Most readers of a file that one open looks at.
-const READERS_MAX: usize = 32;
+use crate::errno::{Errno, FsResult};
+use crate::node::FileNode;
+use crate::reading::HandleReader;
 
 /// What is open.
 #[derive(Clone)]
-pub enum Handle {
-    /// A published file.
-    Read(Arc<dyn ContentReader>),
-    /// A published file that was empty when it was opened to be read.
-    Empty(Arc<EmptyFile>),
-    /// A file being written.
-    Shared(Arc<SharedFile>, Access),
-    /// A directory.
+pub(crate) enum Handle {
+    File(Arc<FileHandle>),
     Directory(Arc<OpenDirectory>),
 }
 
-/// A file that was empty when it was opened. It may get content once.
-pub struct EmptyFile {
-    /// The file.
-    pub inode: InodeId,
-    content: OnceLock<Arc<dyn ContentReader>>,
-}
-
-impl EmptyFile {
-    /// A file without content.
-    pub const fn new(inode: InodeId) -> Self {
-        Self {
-            inode,
-            content: OnceLock::new(),
-        }
-    }
-
-    /// The content, if another client has published it meanwhile.
-    pub async fn content(&self, backend: &dyn StorageBackend) -> FsResult<Arc<dyn ContentReader>> {
-        if let Some(reader) = self.content.get() {
-            return Ok(reader.clone());
-        }
-        let reader = backend.open(self.inode).await?;
-        if reader.size() == 0 {
-            return Ok(reader);
-        }
-        Ok(self.content.get_or_init(|| reader).clone())
-    }
+/// One open of a file. All duplicates of its descriptor share it.
+pub(crate) struct FileHandle {
+    pub(crate) node: Arc<FileNode>,
+    /// Whether it may write. Such a handle bypasses the kernel's page cache.
+    pub(crate) writes: bool,
+    pub(crate) reader: HandleReader,
 }
 
 /// All handles.
 #[derive(Default)]
-pub struct HandleTable {
+pub(crate) struct HandleTable {
     next: AtomicU64,
     open: Mutex<HashMap<u64, Handle>>,
-    /// The thread that opened each [`Handle::Read`], by inode and handle.
-    readers: Mutex<BTreeMap<(InodeId, u64), u32>>,
 }
 
 impl HandleTable {
     /// Adds a handle and numbers it.
-    pub fn add(&self, handle: Handle) -> u64 {
+    pub(crate) fn add(&self, handle: Handle) -> u64 {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         self.open.lock().insert(number, handle);
         number
     }
 
-    /// Adds a handle by which a thread reads a published file.
-    pub fn add_reader(&self, reader: Arc<dyn ContentReader>, thread: u32) -> u64 {
-        let inode = reader.inode();
-        let number = self.add(Handle::Read(reader));
-        self.readers.lock().insert((inode, number), thread);
-        number
+    pub(crate) fn file(&self, number: u64) -> FsResult<Arc<FileHandle>> {
+        match self.open.lock().get(&number) {
+            Some(Handle::File(file)) => Ok(file.clone()),
+            Some(Handle::Directory(_)) | None => Err(Errno::BADF),
+        }
     }
 
-    /// The threads that opened the newest handles of a published file.
-    pub fn readers_of(&self, inode: InodeId) -> Vec<u32> {
-        let readers = self.readers.lock();
-        let newest = readers.range((inode, 0)..=(inode, u64::MAX)).rev();
-        newest
-            .take(READERS_MAX)
-            .map(|(_, thread)| *thread)
-            .collect()
-    }
-
-    /// The handle of a number.
-    pub fn get(&self, number: u64) -> Option<Handle> {
-        self.open.lock().get(&number).cloned()
+    pub(crate) fn directory(&self, number: u64) -> FsResult<Arc<OpenDirectory>> {
+        match self.open.lock().get(&number) {
+            Some(Handle::Directory(directory)) => Ok(directory.clone()),
+            Some(Handle::File(_)) | None => Err(Errno::BADF),
+        }
     }
 
     /// Ends a handle.
-    pub fn remove(&self, number: u64) -> Option<Handle> {
-        let handle = self.open.lock().remove(&number);
-        if let Some(Handle::Read(reader)) = &handle {
-            self.readers.lock().remove(&(reader.inode(), number));
-        }
-        handle
+    pub(crate) fn remove(&self, number: u64) -> Option<Handle> {
+        self.open.lock().remove(&number)
     }
 }

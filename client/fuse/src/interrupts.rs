@@ -3,24 +3,16 @@
 //! The kernel sends an INTERRUPT for any signal, also for one that the process handles. A system
 //! call like `stat` must not fail because of those, so a request ends early only if the process is
 //! being killed: then no program sees the answer. Only a wait for a lock ends at any signal.
-//!
-//! The kernel also sends an INTERRUPT for each FLUSH of a killed process, because the signal is
-//! still pending there. For a process that the mount cannot see that is the only sign.
 
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crate::process;
 use fuser::{Request, RequestId};
 use futures::future::{self, Either};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-
-/// How long a FLUSH waits for its INTERRUPT. The kernel queues it before the file system reads the
-/// FLUSH, or within microseconds.
-const INTERRUPT_WAIT: Duration = Duration::from_millis(2);
 
 /// Requests under way that a signal may end.
 #[derive(Clone, Debug, Default)]
@@ -106,13 +98,6 @@ impl InterruptWatch {
         if (&mut self.interrupted).await.is_err() {
             future::pending::<()>().await;
         }
-    }
-
-    /// Returns true if the INTERRUPT came that the kernel sends with the FLUSH of a killed process.
-    pub async fn came_at_once(self) -> bool {
-        tokio::time::timeout(INTERRUPT_WAIT, self.wait())
-            .await
-            .is_ok()
     }
 }
 

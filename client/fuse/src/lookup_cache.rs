@@ -66,6 +66,7 @@ mod tests {
         let inode = |n| InodeId::new(InodeKind::File, ShardId(0), n);
         let attributes = Attributes {
             inode: inode(1),
+            version: inode(1),
             size: 0,
             physical_bytes: 0,
             links: 1,

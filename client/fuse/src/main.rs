@@ -10,10 +10,8 @@ use anyhow::{Context, bail};
 use clap::Parser;
 use eggs_client::{Client, ClientConfig, ReadCache, ReadFrom, parse_size};
 use eggs_fuse::cache_metrics::{CacheMetrics, show_cache};
-use eggs_fuse::client_backend::Cluster;
-use eggs_fuse::file_locks::FlockScope;
 use eggs_fuse::mount::{Access, mount};
-use eggs_fuse::{FileSystem, MountSettings, mount_metrics};
+use eggs_fuse::{Cluster, FileSystem, MountSettings, mount_metrics};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, LogFormat, Metrics, shutdown_signal};
 use eggs_rpc::{Credentials, PeerRole};
@@ -56,18 +54,6 @@ struct Arguments {
     /// every change at once
     #[arg(long, default_value_t = 0)]
     cache_ms: u64,
-    /// Let programs change published files: closing one makes a new version, and the old one stays
-    /// as a snapshot. The policy `edit` does the same for one directory
-    #[arg(long)]
-    edit: bool,
-    /// Which processes `flock` excludes. With `cluster`, each lock costs two commits, and a dead
-    /// host keeps its locks for 90 seconds
-    #[arg(long, value_enum, default_value_t)]
-    flock: FlockScope,
-    /// Let `close` of a small file return before the cluster has stored it. `fsync` waits, and
-    /// reports errors
-    #[arg(long)]
-    write_behind: bool,
     /// Show inode numbers of 32 bits, for programs that fail with longer ones. Two files may then
     /// have the same number
     #[arg(long, conflicts_with = "cache_ms")]
@@ -79,7 +65,7 @@ struct Arguments {
     /// process has it
     #[arg(long, value_name = "DIR")]
     cache: Option<PathBuf>,
-    /// Most bytes that --cache takes, 16M to 16T; another size than before begins anew
+    /// Most bytes that --cache takes, 16M to 16T. Changing the size empties the cache
     #[arg(long, value_name = "SIZE", default_value = "10G", value_parser = parse_size)]
     cache_size: u64,
     /// Directory on a local disk for changes of large files that are not written front to back
@@ -127,12 +113,6 @@ fn run(arguments: Arguments) -> anyhow::Result<()> {
 }
 
 async fn serve(arguments: Arguments) -> anyhow::Result<()> {
-    if arguments.write_behind && arguments.flock == FlockScope::Cluster {
-        bail!(
-            "--write-behind would store files after their lock has passed to another host: \
-             leave it out, or --flock cluster"
-        );
-    }
     let stop = shutdown_signal().context("wait for signals")?;
     let health = Health::default();
     let metrics = Metrics::new("eggsfuse");
@@ -155,16 +135,13 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
     };
     let settings = MountSettings {
         cache: Duration::from_millis(arguments.cache_ms),
-        edit: arguments.edit,
-        flock: arguments.flock,
-        write_behind: arguments.write_behind,
         inode32: arguments.inode32,
         spool_dir: Arc::from(arguments.spool_dir.as_path()),
     };
     let roots = client.root_names().join(", ");
     let choose = || format!("choose one of these directories with --root: {roots}");
     let cluster = Cluster::new(client).with_context(choose)?;
-    let fs = FileSystem::new(Arc::new(cluster), settings);
+    let fs = FileSystem::new(cluster, settings);
     let access = if arguments.allow_other || rustix::process::geteuid().is_root() {
         Access::All
     } else {

@@ -16,13 +16,15 @@ use tokio_util::task::TaskTracker;
 
 use crate::adapter::FuseAdapter;
 use crate::file_system::FileSystem;
+use crate::kernel_queue::KernelQueue;
 
 /// How long a mount point may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 /// Dead mounts stacked on one mount point that are cleared away.
 const DEAD_MAX: usize = 16;
-/// How much the kernel reads ahead, in KiB; its own limit for FUSE is 128.
-const READ_AHEAD_KIB: u32 = 4096;
+/// How much the kernel reads ahead, in KiB; its own limit for FUSE is 128. A random fault in a
+/// mapping fetches this much, too. The client reads further ahead when a program reads in order.
+const READ_AHEAD_KIB: u32 = 512;
 const DEVICE: &str = "/dev/fuse";
 
 /// Which users may use the mount.
@@ -99,7 +101,8 @@ pub async fn mount(fs: Arc<FileSystem>, point: &Path, access: Access) -> Result<
         source,
     };
     let mut session = Session::new(skin, &point, &config(access)).map_err(refused)?;
-    fs.set_notifier(session.notifier());
+    let queue = KernelQueue::start(point.clone()).map_err(refused)?;
+    fs.set_kernel(session.notifier(), queue);
     let unmounter = session.unmount_callable();
     let (sender, ended) = oneshot::channel();
     thread::Builder::new()
@@ -116,7 +119,6 @@ pub async fn mount(fs: Arc<FileSystem>, point: &Path, access: Access) -> Result<
     };
     mount.answers().await.map_err(refused)?;
     if let Some(found) = mounted_at(&point) {
-        fs.set_device(&found.device);
         raise_read_ahead(&found.device);
     }
     Ok(mount)
@@ -162,21 +164,20 @@ impl Mount {
         }
     }
 
-    /// Waits for requests and closed files, and ends locks; each at most for `patience`.
+    /// Waits for requests, stores open files and ends locks; each at most for `patience`.
     pub async fn store_files(&self, patience: Duration) {
         self.tasks.close();
         let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
-        let stored = tokio::time::timeout(patience, self.fs.all_stored()).await;
+        let stored = tokio::time::timeout(patience, self.fs.store_open_files()).await;
         if stored.is_err() {
-            let files = self.fs.files_being_written();
-            tracing::warn!(files, "the cluster does not answer: closed files are lost");
+            tracing::warn!("the cluster does not answer: what was not closed or synced is lost");
         }
-        let _ = tokio::time::timeout(patience, self.fs.unlock_all_in_cluster()).await;
+        let _ = tokio::time::timeout(patience, self.fs.unlock_all()).await;
     }
 
     /// Unmounts, lazily if it is in use, and waits at most `patience` for requests under way.
     pub async fn unmount(mut self, patience: Duration) {
-        // A request through the same queue: files that were closed before are being published now.
+        // A request through the same queue: files that were closed before are being shown now.
         let _ = tokio::time::timeout(Duration::from_secs(1), self.answers()).await;
         self.tasks.close();
         let _ = tokio::time::timeout(patience, self.tasks.wait()).await;

@@ -14,9 +14,11 @@ metric_table! {
             "Requests to the cluster that failed. Answers such as 'no such file' do not count";
         lost_files: Counter = "eggs_mount_lost_files_total",
             "Files that could not be stored after programs had closed them";
+        set_aside: Counter = "eggs_mount_set_aside_files_total",
+            "Files whose writers did not finish, and that are kept as old versions";
         requests: HistogramBy = "eggs_mount_request_seconds", "Time to answer a request of the kernel, by operation";
         read_bytes: Counter = "eggs_mount_read_bytes_total", "Bytes of files that programs have read";
-        written_bytes: Counter = "eggs_mount_written_bytes_total", "Bytes that programs have written to the cluster";
+        written_bytes: Counter = "eggs_mount_written_bytes_total", "Bytes that programs have written";
     }
 }
 
@@ -40,6 +42,12 @@ pub(crate) fn count_failure() {
 pub(crate) fn count_lost_file() {
     if let Some(metrics) = METRICS.get() {
         metrics.lost_files.inc();
+    }
+}
+
+pub(crate) fn count_set_aside() {
+    if let Some(metrics) = METRICS.get() {
+        metrics.set_aside.inc();
     }
 }
 

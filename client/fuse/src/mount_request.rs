@@ -56,7 +56,7 @@ operations! {
     CopyFileRange = "copy_file_range",
     Lseek = "lseek",
     Ioctl = "ioctl",
-    Flock = "flock",
+    Lock = "lock",
 }
 
 /// A request of the kernel. It ends when it is dropped.

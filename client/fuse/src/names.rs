@@ -1,28 +1,28 @@
-//! Under which names the kernel knows an inode.
+//! What the kernel remembers of an inode: its names, its attributes and its pages.
 //!
-//! The kernel opens and truncates by inode number alone, but replacing a file needs its name. The
-//! kernel looked that up before. A file with several names is replaced under the one that its
-//! thread looked up ([`crate::reopening`]), or else under the one that was looked up last.
+//! The kernel opens and links by node alone, but policies and old versions go by name. A file with
+//! several names leaves its old versions under the one that was looked up last.
 //!
-//! **Invariant:** an entry lives as long as the kernel remembers the inode (lookups minus forgets),
-//! so memory is bounded by the kernel's own cache.
+//! **Invariant:** an entry lives as long as the kernel remembers a node of the inode (lookups minus
+//! forgets), so memory is bounded by the kernel's own cache.
 
 use std::collections::HashMap;
 
-use eggs_proto::InodeId;
-
-use crate::versions::{FileVersions, NextVersion};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::{Attributes, ContentStamp, DEPTH_MAX, InodeId};
+use fuser::INodeNo;
+
+use crate::attr::{inode, node};
+use crate::ops::SeenAttributes;
 
 /// Most names remembered of one inode.
 const NAMES_MAX: usize = 16;
 
-/// Names of the inodes that the kernel remembers.
+/// The inodes that the kernel remembers.
 #[derive(Debug, Default)]
-pub struct NameTable {
+pub(crate) struct NameTable {
     inodes: HashMap<InodeId, KnownInode>,
     places: HashMap<EntryName, InodeId>,
-    versions: FileVersions,
 }
 
 #[derive(Debug, Default)]
@@ -33,106 +33,108 @@ struct KnownInode {
     former: Option<EntryName>,
     /// Its last known name was removed by this mount.
     removed: bool,
-    /// This mount has published newer content of the file as another inode.
-    superseded: bool,
+    attributes: Option<Attributes>,
+    /// The node that was last open, and the content of its pages if that is known.
+    pages: Option<(INodeNo, Option<ContentStamp>)>,
     lookups: u64,
 }
 
 impl NameTable {
-    /// The kernel was told that `place` stands for `inode`, and counts a reference.
-    pub fn looked_up(&mut self, place: EntryName, inode: InodeId) {
-        self.referenced(inode);
+    fn known(&self, id: INodeNo) -> Option<&KnownInode> {
+        self.inodes.get(&inode(id).ok()?)
+    }
+
+    fn known_mut(&mut self, id: INodeNo) -> Option<&mut KnownInode> {
+        self.inodes.get_mut(&inode(id).ok()?)
+    }
+
+    /// The kernel was told that `place` stands for a node, and counts a reference.
+    pub(crate) fn looked_up(&mut self, place: EntryName, seen: &SeenAttributes) {
+        let Ok(inode) = inode(seen.node) else { return };
+        self.referenced(seen.node);
+        self.note_attributes(seen);
+        if seen.attributes.links == 1 {
+            let places = self.known(seen.node).map(|known| known.places.clone());
+            for other in places.iter().flatten().filter(|other| **other != place) {
+                self.removed(other);
+            }
+        }
         self.assign(place, inode);
     }
 
-    /// The inode at `place` has no other name, whatever the kernel was told before.
-    pub fn has_only(&mut self, place: &EntryName, inode: InodeId) {
-        let known = self
-            .inodes
-            .get(&inode)
-            .map_or(&[][..], |known| &known.places);
-        let others = known.iter().filter(|other| *other != place).cloned();
-        for other in others.collect::<Vec<_>>() {
-            self.removed(&other);
+    /// The kernel was told of a node without a name, and counts a reference.
+    pub(crate) fn referenced(&mut self, id: INodeNo) {
+        if let Ok(inode) = inode(id) {
+            self.inodes.entry(inode).or_default().lookups += 1;
         }
     }
 
-    /// The kernel was told of a new hard link. The source stays the latest name: the kernel may
-    /// still use that one without a lookup.
-    pub fn linked(&mut self, source: EntryName, target: EntryName, inode: InodeId) {
-        self.looked_up(target, inode);
-        if self.inode(&source) == Some(inode) {
-            self.assign(source, inode);
+    /// The kernel was told attributes. It checks permissions by them right before an open.
+    pub(crate) fn note_attributes(&mut self, seen: &SeenAttributes) {
+        if let Some(known) = self.known_mut(seen.node) {
+            known.attributes = Some(seen.attributes);
         }
     }
 
-    /// The kernel was told of an inode without a name, and counts a reference.
-    pub fn referenced(&mut self, inode: InodeId) {
-        self.inodes.entry(inode).or_default().lookups += 1;
-    }
-
-    /// The kernel dropped references. Returns true if it has none left.
-    pub fn forget(&mut self, inode: InodeId, lookups: u64) -> bool {
-        let Some(known) = self.inodes.get_mut(&inode) else {
-            return true;
-        };
+    /// The kernel dropped references. Returns the inode if it has none left.
+    pub(crate) fn forget(&mut self, id: INodeNo, lookups: u64) -> Option<InodeId> {
+        let (inode, known) = (inode(id).ok()?, self.known_mut(id)?);
         known.lookups = known.lookups.saturating_sub(lookups);
         if known.lookups > 0 {
-            return false;
+            return None;
         }
-        for place in self.inodes.remove(&inode).unwrap_or_default().places {
-            if self.places.get(&place) == Some(&inode) {
-                self.places.remove(&place);
-            }
+        for place in self.inodes.remove(&inode)?.places {
+            self.places.remove(&place);
         }
-        let is_remembered = |version| self.inodes.contains_key(&version);
-        self.versions.prune(inode, is_remembered);
-        true
+        Some(inode)
     }
 
-    /// A file has a new version.
-    pub fn next_version(&mut self, next: NextVersion) {
-        let is_remembered = |version| self.inodes.contains_key(&version);
-        self.versions.add(next, is_remembered);
+    /// Notes the content that the pages of a node have from now on, if it is known. Returns true if
+    /// the kernel may have pages of other content.
+    pub(crate) fn renew_pages(&mut self, id: INodeNo, content: Option<ContentStamp>) -> bool {
+        let before = self
+            .known_mut(id)
+            .and_then(|known| known.pages.replace((id, content)));
+        before.is_some_and(|before| before != (id, content))
     }
 
-    /// The inode that stands for all versions of a file.
-    pub fn version_key(&self, inode: InodeId) -> InodeId {
-        self.versions.key(inode)
-    }
-
-    /// The name under which an inode was last seen.
-    pub fn place(&self, inode: InodeId) -> Option<&EntryName> {
-        self.inodes.get(&inode)?.places.last()
-    }
-
-    /// The same, or else the name that another inode has now.
-    pub fn last_place(&self, inode: InodeId) -> Option<&EntryName> {
-        let known = self.inodes.get(&inode)?;
+    /// The name under which a node was last seen, also if another inode has it now.
+    pub(crate) fn last_place(&self, id: INodeNo) -> Option<&EntryName> {
+        let known = self.known(id)?;
         known.places.last().or(known.former.as_ref())
     }
 
+    /// The same, with the attributes that the kernel was last told.
+    pub(crate) fn last_seen(&self, id: INodeNo) -> (Option<EntryName>, Option<Attributes>) {
+        let attributes = self.known(id).and_then(|known| known.attributes);
+        (self.last_place(id).cloned(), attributes)
+    }
+
+    /// A name of a node, if possible in this directory.
+    pub(crate) fn place_near(&self, id: INodeNo, dir: InodeId) -> Option<&EntryName> {
+        let places = &self.known(id)?.places;
+        places
+            .iter()
+            .rfind(|place| place.dir == dir)
+            .or(places.last())
+    }
+
+    /// The path of a name from the root of the mount, for people.
+    pub(crate) fn path(&self, place: &EntryName) -> String {
+        let above = |place: &&EntryName| self.last_place(node(place.dir));
+        let names = std::iter::successors(Some(place), above).take(DEPTH_MAX);
+        names.fold(String::new(), |path, place| {
+            format!("/{}{path}", place.name)
+        })
+    }
+
     /// Returns true if this mount has removed all names that it knew.
-    pub fn is_removed(&self, inode: InodeId) -> bool {
-        self.inodes.get(&inode).is_some_and(|known| known.removed)
-    }
-
-    /// The names of an inode lead to a newer version now, although the kernel was told otherwise.
-    pub fn supersede(&mut self, inode: InodeId) {
-        if let Some(known) = self.inodes.get_mut(&inode) {
-            known.superseded = true;
-        }
-    }
-
-    /// Returns true after [`NameTable::supersede`], until a lookup finds the inode again.
-    pub fn is_superseded(&self, inode: InodeId) -> bool {
-        self.inodes
-            .get(&inode)
-            .is_some_and(|known| known.superseded)
+    pub(crate) fn is_removed(&self, id: INodeNo) -> bool {
+        self.known(id).is_some_and(|known| known.removed)
     }
 
     /// The name was removed, not given to another inode.
-    pub fn unlinked(&mut self, place: &EntryName) {
+    pub(crate) fn unlinked(&mut self, place: &EntryName) {
         let inode = self.inode(place);
         self.removed(place);
         if let Some(known) = inode.and_then(|inode| self.inodes.get_mut(&inode)) {
@@ -140,19 +142,13 @@ impl NameTable {
         }
     }
 
-    /// A name of an inode in a directory.
-    pub fn place_in(&self, inode: InodeId, dir: InodeId) -> Option<&EntryName> {
-        let places = &self.inodes.get(&inode)?.places;
-        places.iter().rfind(|place| place.dir == dir)
-    }
-
     /// The inode that was last seen at a place.
-    pub fn inode(&self, place: &EntryName) -> Option<InodeId> {
+    pub(crate) fn inode(&self, place: &EntryName) -> Option<InodeId> {
         self.places.get(place).copied()
     }
 
     /// The inode of `source` is now at `target`.
-    pub fn renamed(&mut self, source: &EntryName, target: EntryName) {
+    pub(crate) fn renamed(&mut self, source: &EntryName, target: EntryName) {
         let moved = self.inode(source);
         self.removed(source);
         self.unlinked(&target);
@@ -162,7 +158,7 @@ impl NameTable {
     }
 
     /// Both places changed their inodes.
-    pub fn exchanged(&mut self, a: &EntryName, b: &EntryName) {
+    pub(crate) fn exchanged(&mut self, a: &EntryName, b: &EntryName) {
         let (at_a, at_b) = (self.inode(a), self.inode(b));
         self.removed(a);
         self.removed(b);
@@ -175,7 +171,7 @@ impl NameTable {
     }
 
     /// The place stands for no inode now.
-    pub fn removed(&mut self, place: &EntryName) {
+    fn removed(&mut self, place: &EntryName) {
         if let Some(inode) = self.places.remove(place)
             && let Some(known) = self.inodes.get_mut(&inode)
         {
@@ -184,9 +180,6 @@ impl NameTable {
     }
 
     fn assign(&mut self, place: EntryName, inode: InodeId) {
-        if !self.inodes.contains_key(&inode) {
-            return;
-        }
         let before = self.inode(&place);
         self.removed(&place);
         if let Some(known) = before.and_then(|before| self.inodes.get_mut(&before)) {
@@ -200,7 +193,6 @@ impl NameTable {
             self.places.remove(&oldest);
         }
         known.removed = false;
-        known.superseded = false;
         known.places.push(place.clone());
         self.places.insert(place, inode);
     }
@@ -208,9 +200,10 @@ impl NameTable {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{InodeKind, Name, ShardId};
+    use eggs_proto::{InodeKind, Name, NewAttributes, ShardId};
 
     use super::*;
+    use crate::attr::further_node;
 
     fn place(name: &str) -> EntryName {
         EntryName {
@@ -219,66 +212,55 @@ mod tests {
         }
     }
 
-    fn file(counter: u64) -> InodeId {
-        InodeId::new(InodeKind::File, ShardId(0), counter)
+    fn file(counter: u64, links: u32) -> SeenAttributes {
+        let new = NewAttributes {
+            mode: 0,
+            uid: 0,
+            gid: 0,
+            mtime: None,
+            atime: None,
+        };
+        let made = crate::cluster::made(InodeId::new(InodeKind::File, ShardId(0), counter), 0, new);
+        SeenAttributes::closed(Attributes { links, ..made })
     }
 
     #[test]
-    fn forgetting_leaves_nothing() {
-        let mut names = NameTable::default();
-        names.looked_up(place("a"), file(1));
-        names.looked_up(place("a"), file(1));
-        names.forget(file(1), 1);
-        assert_eq!(names.place(file(1)), Some(&place("a")));
-        names.forget(file(1), 1);
+    fn forgetting_all_nodes_leaves_nothing() {
+        let (mut names, first) = (NameTable::default(), file(1, 200));
+        let second =
+            SeenAttributes::open(further_node(first.attributes.inode, 1), first.attributes);
+        names.looked_up(place("a"), &second);
+        for number in 0..100 {
+            names.looked_up(place(&number.to_string()), &first);
+        }
+        assert_eq!(names.places.len(), NAMES_MAX);
+        assert_eq!(names.forget(first.node, 100), None);
+        assert_eq!(names.forget(second.node, 1), Some(first.attributes.inode));
         assert!(names.inodes.is_empty() && names.places.is_empty());
     }
 
     #[test]
     fn a_rename_moves_the_name_and_takes_that_of_the_loser() {
-        let mut names = NameTable::default();
-        names.looked_up(place("a"), file(1));
-        names.looked_up(place("b"), file(2));
+        let (mut names, winner, loser) = (NameTable::default(), file(1, 1), file(2, 1));
+        names.looked_up(place("a"), &winner);
+        names.looked_up(place("b"), &loser);
         names.renamed(&place("a"), place("b"));
-        assert_eq!(names.place(file(1)), Some(&place("b")));
-        assert_eq!(names.place(file(2)), None);
-        assert_eq!(names.inode(&place("a")), None);
-        names.forget(file(2), 1);
-        assert_eq!(names.inode(&place("b")), Some(file(1)));
+        assert_eq!(names.last_place(winner.node), Some(&place("b")));
+        assert!(names.is_removed(loser.node) && !names.is_removed(winner.node));
+        names.forget(loser.node, 1);
+        assert_eq!(names.inode(&place("b")), Some(winner.attributes.inode));
+        assert_eq!(names.path(&place("b")), "/b");
     }
 
     #[test]
-    fn a_file_may_have_several_names() {
-        let mut names = NameTable::default();
-        names.looked_up(place("a"), file(1));
-        names.looked_up(place("b"), file(1));
-        assert_eq!(names.place(file(1)), Some(&place("b")));
-        assert_eq!(names.inode(&place("a")), Some(file(1)));
-        names.removed(&place("b"));
-        assert_eq!(names.place(file(1)), Some(&place("a")));
-        for number in 0..100 {
-            names.looked_up(place(&number.to_string()), file(1));
-        }
-        assert_eq!(names.places.len(), NAMES_MAX);
-        assert!(names.forget(file(1), 102) && names.places.is_empty());
-    }
-
-    #[test]
-    fn an_exchange_swaps() {
-        let mut names = NameTable::default();
-        names.looked_up(place("a"), file(1));
-        names.looked_up(place("b"), file(2));
-        names.exchanged(&place("a"), &place("b"));
-        assert_eq!(names.place(file(1)), Some(&place("b")));
-        assert_eq!(names.place(file(2)), Some(&place("a")));
-    }
-
-    #[test]
-    fn a_name_given_to_another_inode_is_not_taken_back_by_forgetting_the_first() {
-        let mut names = NameTable::default();
-        names.looked_up(place("a"), file(1));
-        names.looked_up(place("a"), file(2));
-        names.forget(file(1), 1);
-        assert_eq!(names.inode(&place("a")), Some(file(2)));
+    fn pages_stay_only_for_the_same_node_and_content() {
+        let (mut names, seen) = (NameTable::default(), file(1, 1));
+        let content = Some(seen.attributes.content());
+        names.looked_up(place("a"), &seen);
+        assert!(!names.renew_pages(seen.node, content));
+        assert!(!names.renew_pages(seen.node, content));
+        assert!(names.renew_pages(further_node(seen.attributes.inode, 1), content));
+        names.renew_pages(seen.node, None);
+        assert!(names.renew_pages(seen.node, content));
     }
 }

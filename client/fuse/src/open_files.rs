@@ -1,130 +1,165 @@
-//! All files that are open for writing on this mount, by inode and by name.
-//!
-//! A file has an entry by name as long as its name leads other clients elsewhere: to an older
-//! version, or nowhere. Lookups and listings of this mount find it there first.
+//! All open files of this mount: by node, by inode, and by the names that only this mount knows.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use crate::shared_file::SharedFile;
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{InodeId, Name, NameHash};
+use eggs_proto::{Attributes, FileTime, InodeId, Name, NameHash};
+use fuser::INodeNo;
 use parking_lot::Mutex;
 
-/// The files being written.
-pub struct OpenFiles(Mutex<Tables>);
+use crate::attr::{NODES_MAX, further_node};
+use crate::node::FileNode;
 
-type DirectoryFiles = BTreeMap<(NameHash, Name), Arc<SharedFile>>;
+/// The open files.
+pub(crate) struct OpenFiles(Mutex<FileTables>);
 
-struct Tables {
+type NewFiles = BTreeMap<(NameHash, Name), Arc<FileNode>>;
+
+struct FileTables {
     /// The directory that the mount calls [`InodeId::ROOT`]. Listings order its names by their
     /// hashes in this directory.
     root: InodeId,
-    inodes: HashMap<InodeId, Arc<SharedFile>>,
-    names: HashMap<InodeId, DirectoryFiles>,
+    nodes: HashMap<INodeNo, UsedNode>,
+    inodes: HashMap<InodeId, Vec<Arc<FileNode>>>,
+    /// By directory.
+    new_files: HashMap<InodeId, NewFiles>,
+}
+
+struct UsedNode {
+    node: Arc<FileNode>,
+    inode: InodeId,
+    /// Its handles, also those that are still being opened or closed.
+    users: u32,
 }
 
 impl OpenFiles {
     /// No files, of a mount with this root.
-    pub fn new(root: InodeId) -> Self {
-        Self(Mutex::new(Tables {
+    pub(crate) fn new(root: InodeId) -> Self {
+        Self(Mutex::new(FileTables {
             root,
+            nodes: HashMap::new(),
             inodes: HashMap::new(),
-            names: HashMap::new(),
+            new_files: HashMap::new(),
         }))
     }
 
-    /// Adds a file, unless there is one of the same inode or name, which is returned then.
-    pub fn add(&self, file: Arc<SharedFile>) -> Result<Arc<SharedFile>, Arc<SharedFile>> {
+    /// Counts a user of a node. It stands for `inode` if it is not open yet.
+    pub(crate) fn acquire(&self, id: INodeNo, inode: InodeId) -> Arc<FileNode> {
+        let tables = &mut *self.0.lock();
+        let used = tables.nodes.entry(id).or_insert_with(|| {
+            let node = Arc::new(FileNode::new(id));
+            tables.inodes.entry(inode).or_default().push(node.clone());
+            let users = 0;
+            UsedNode { node, inode, users }
+        });
+        used.users += 1;
+        used.node.clone()
+    }
+
+    /// Counts a user less. Returns true if it was the last one.
+    pub(crate) fn release(&self, node: &FileNode) -> bool {
         let mut tables = self.0.lock();
-        let place = file.place();
-        let named = tables.names.get(&place.dir);
-        let known = named.and_then(|files| files.get(&tables.key(&place)));
-        if let Some(known) = tables.inodes.get(&file.node).or(known) {
-            return Err(known.clone());
+        let Some(used) = tables.nodes.get_mut(&node.id) else {
+            return false;
+        };
+        used.users -= 1;
+        let (is_last, inode) = (used.users == 0, used.inode);
+        if is_last {
+            tables.nodes.remove(&node.id);
+            tables.leave_inode(inode, node.id);
         }
-        tables.inodes.insert(file.node, file.clone());
-        if file.is_hidden() {
-            tables.enter(&place, file.clone());
-        }
-        Ok(file)
+        is_last
     }
 
-    /// Forgets a file.
-    pub fn remove(&self, file: &Arc<SharedFile>) {
+    /// A new file has turned out to be another inode than the kernel was told.
+    pub(crate) fn move_node(&self, node: &Arc<FileNode>, inode: InodeId) {
         let mut tables = self.0.lock();
-        let known = tables.inodes.get(&file.node);
-        if known.is_some_and(|known| Arc::ptr_eq(known, file)) {
-            tables.inodes.remove(&file.node);
-        }
-        for place in file.places() {
-            tables.leave(&place, file);
+        if let Some(used) = tables.nodes.get_mut(&node.id) {
+            let before = std::mem::replace(&mut used.inode, inode);
+            tables.leave_inode(before, node.id);
+            tables.inodes.entry(inode).or_default().push(node.clone());
         }
     }
 
-    /// Enters or removes the names of a file after it was published, or its names changed.
-    pub fn update_names(&self, file: &Arc<SharedFile>) {
+    /// The open file that the kernel knows by this number.
+    pub(crate) fn get(&self, id: INodeNo) -> Option<Arc<FileNode>> {
+        Some(self.0.lock().nodes.get(&id)?.node.clone())
+    }
+
+    /// The open nodes of an inode.
+    pub(crate) fn nodes_of(&self, inode: InodeId) -> Vec<Arc<FileNode>> {
+        let tables = self.0.lock();
+        tables.inodes.get(&inode).cloned().unwrap_or_default()
+    }
+
+    /// The first node of an inode that is not open.
+    pub(crate) fn unused_node(&self, inode: InodeId) -> INodeNo {
+        let tables = self.0.lock();
+        let mut all = (0..NODES_MAX).map(|number| further_node(inode, number));
+        let unused = all.find(|id| !tables.nodes.contains_key(id));
+        unused.unwrap_or_else(|| further_node(inode, 0))
+    }
+
+    /// Enters the name of a new file. Returns false if another one has it.
+    pub(crate) fn enter_name(&self, place: &EntryName, node: &Arc<FileNode>) -> bool {
         let mut tables = self.0.lock();
-        let here_only = file.is_hidden() && tables.inodes.contains_key(&file.node);
-        for place in file.places() {
-            if here_only {
-                tables.enter(&place, file.clone())
-            } else {
-                tables.leave(&place, file)
-            }
+        let key = tables.key(place);
+        let files = tables.new_files.entry(place.dir).or_default();
+        files.entry(key).or_insert_with(|| node.clone()).id == node.id
+    }
+
+    /// Removes the name of a file that is no longer new.
+    pub(crate) fn leave_name(&self, place: &EntryName, node: &FileNode) {
+        let mut tables = self.0.lock();
+        let key = tables.key(place);
+        let Some(files) = tables.new_files.get_mut(&place.dir) else {
+            return;
+        };
+        if files.get(&key).is_some_and(|known| known.id == node.id) {
+            files.remove(&key);
+        }
+        if files.is_empty() {
+            tables.new_files.remove(&place.dir);
         }
     }
 
-    /// A file has lost a name; its own state has changed already.
-    pub fn left(&self, file: &Arc<SharedFile>, place: &EntryName) {
-        self.0.lock().leave(place, file);
-        self.update_names(file);
+    /// The new file with this name.
+    pub(crate) fn at(&self, place: &EntryName) -> Option<Arc<FileNode>> {
+        let tables = self.0.lock();
+        let files = tables.new_files.get(&place.dir)?;
+        files.get(&tables.key(place)).cloned()
     }
 
-    /// The same for those of its earlier names that it no longer has.
-    pub fn left_any(&self, file: &Arc<SharedFile>, before: &[EntryName]) {
-        for place in before.iter().filter(|place| !file.has_name(place)) {
-            self.0.lock().leave(place, file);
-        }
-        self.update_names(file);
+    /// The new files of a directory, in the order of listings.
+    pub(crate) fn in_directory(&self, dir: InodeId) -> Vec<((NameHash, Name), Attributes)> {
+        let tables = self.0.lock();
+        let files = tables.new_files.get(&dir).into_iter().flatten();
+        let seen =
+            files.filter_map(|(key, node)| Some((key.clone(), node.view.lock().attributes?)));
+        seen.collect()
     }
 
-    /// The file that the kernel knows by this number.
-    pub fn get(&self, node: InodeId) -> Option<Arc<SharedFile>> {
-        self.0.lock().inodes.get(&node).cloned()
+    /// When the newest of them was created.
+    pub(crate) fn last_creation(&self, dir: InodeId) -> Option<FileTime> {
+        let tables = self.0.lock();
+        let files = tables.new_files.get(&dir)?.values();
+        let created = files.filter_map(|node| Some(node.view.lock().attributes?.created));
+        created.max()
     }
 
-    /// The file that has this name on this mount only.
-    pub fn at(&self, place: &EntryName) -> Option<Arc<SharedFile>> {
+    /// All open files.
+    pub(crate) fn all(&self) -> Vec<Arc<FileNode>> {
         let tables = self.0.lock();
         tables
-            .names
-            .get(&place.dir)?
-            .get(&tables.key(place))
-            .cloned()
-    }
-
-    /// All files that have a name of this directory on this mount only, in the order of listings.
-    pub fn in_directory(&self, dir: InodeId) -> Vec<((NameHash, Name), Arc<SharedFile>)> {
-        let tables = self.0.lock();
-        let files = tables.names.get(&dir).into_iter().flatten();
-        files
-            .map(|(key, file)| (key.clone(), file.clone()))
+            .nodes
+            .values()
+            .map(|used| used.node.clone())
             .collect()
-    }
-
-    /// Number of files open for writing.
-    pub fn len(&self) -> usize {
-        self.0.lock().inodes.len()
-    }
-
-    /// Returns true if no file is being written.
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
     }
 }
 
-impl Tables {
+impl FileTables {
     fn key(&self, place: &EntryName) -> (NameHash, Name) {
         let dir = if place.dir == InodeId::ROOT {
             self.root
@@ -134,25 +169,12 @@ impl Tables {
         (place.name.hash_in(dir), place.name.clone())
     }
 
-    fn enter(&mut self, place: &EntryName, file: Arc<SharedFile>) {
-        let key = self.key(place);
-        let files = self.names.entry(place.dir).or_default();
-        files.insert(key, file);
-    }
-
-    fn leave(&mut self, place: &EntryName, file: &Arc<SharedFile>) {
-        let key = self.key(place);
-        let Some(files) = self.names.get_mut(&place.dir) else {
-            return;
-        };
-        if files
-            .get(&key)
-            .is_some_and(|known| Arc::ptr_eq(known, file))
-        {
-            files.remove(&key);
-        }
-        if files.is_empty() {
-            self.names.remove(&place.dir);
+    fn leave_inode(&mut self, inode: InodeId, id: INodeNo) {
+        if let Some(nodes) = self.inodes.get_mut(&inode) {
+            nodes.retain(|node| node.id != id);
+            if nodes.is_empty() {
+                self.inodes.remove(&inode);
+            }
         }
     }
 }

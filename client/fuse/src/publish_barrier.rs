@@ -19,7 +19,7 @@ pub struct PublishBarrier(Arc<Mutex<HashMap<InodeId, Vec<CancellationToken>>>>);
 #[derive(Debug)]
 pub struct PublishGate {
     gates: PublishBarrier,
-    bars: [InodeId; 2],
+    bars: Vec<InodeId>,
     open: Option<DropGuard>,
 }
 
@@ -29,10 +29,11 @@ pub struct BarrierWait(Vec<CancellationToken>);
 
 impl PublishBarrier {
     /// Bars a directory and a file.
-    pub fn close(&self, bars: [InodeId; 2]) -> PublishGate {
+    pub fn close(&self, bars: impl IntoIterator<Item = InodeId>) -> PublishGate {
+        let bars = Vec::from_iter(bars);
         let token = CancellationToken::new();
         let mut gates = self.0.lock();
-        for inode in bars {
+        for &inode in &bars {
             gates.entry(inode).or_default().push(token.clone());
         }
         PublishGate {
@@ -59,17 +60,6 @@ impl PublishBarrier {
 }
 
 impl BarrierWait {
-    /// Returns true if there is nothing to wait for.
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Adds the gates of another one.
-    pub fn and(mut self, other: Self) -> Self {
-        self.0.extend(other.0);
-        self
-    }
-
     /// Waits until all are open.
     pub async fn wait(self) {
         for gate in self.0 {
@@ -82,7 +72,7 @@ impl Drop for PublishGate {
     fn drop(&mut self) {
         drop(self.open.take());
         let mut gates = self.gates.0.lock();
-        for inode in self.bars {
+        for inode in self.bars.drain(..) {
             if let Some(closed) = gates.get_mut(&inode) {
                 closed.retain(|token| !token.is_cancelled());
                 if closed.is_empty() {

@@ -36,12 +36,6 @@ impl SpoolFile {
         })
         .await
     }
-
-    /// Cuts or extends with zeros.
-    pub async fn truncate(&self, size: u64) -> FsResult<()> {
-        let file = self.0.clone();
-        blocking(move || file.set_len(size)).await
-    }
 }
 
 async fn blocking<T: Send + 'static>(

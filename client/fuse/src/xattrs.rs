@@ -4,8 +4,7 @@
 //! request, because the kernel asks for `security.capability` before writes and `ls` for
 //! `system.posix_acl_access`.
 //!
-//! Those of a file being written are held here until it is published, and are set before it becomes
-//! visible.
+//! Those of a new file are held here until it is first saved.
 
 use std::collections::BTreeMap;
 

@@ -34,9 +34,10 @@ impl ObjectTree {
             CopyProperties::Kept => self.properties(from).await?,
             CopyProperties::Replaced(attributes) => attributes,
         };
+        let reader = self.read(from).await?;
         let mut writer = self.begin(to, &attributes).await?;
         let whole = 0..from.version.size;
-        let copied = writer.writer.append_from(from.version.inode, whole).await;
+        let copied = writer.writer.append_from(&reader, whole).await;
         copied.map_err(failed(&from.key))?;
         writer.finish(condition).await
     }

@@ -2,9 +2,9 @@
 
 use std::cmp::max;
 
-use eggs_client::FileReader;
+use eggs_client::{ClientError, FileReader};
 use eggs_proto::shard::Dentry;
-use eggs_proto::{FileTime, InodeKind};
+use eggs_proto::{FileTime, InodeId, InodeKind, Refusal};
 use std::sync::Arc;
 
 use crate::object_error::{failed, leads_nowhere};
@@ -15,6 +15,8 @@ use crate::{ObjectError, ObjectKey, ObjectTree, ObjectVersion};
 pub struct FoundObject {
     /// Its key.
     pub key: String,
+    /// Its file, which may have other content by now.
+    pub inode: InodeId,
     /// Its content.
     pub version: ObjectVersion,
     /// When the key got this content. Renames and changes of attributes count as well, so it never
@@ -29,10 +31,8 @@ impl FoundObject {
         let is_file = dentry.inode.kind() == InodeKind::File;
         is_file.then(|| Self {
             key,
-            version: ObjectVersion {
-                inode: dentry.inode,
-                size: attributes.size,
-            },
+            inode: dentry.inode,
+            version: attributes.content().into(),
             modified: max(dentry.created.into(), attributes.ctime),
         })
     }
@@ -51,13 +51,20 @@ impl ObjectTree {
         FoundObject::of(key.to_string(), &dentry).ok_or_else(missing)
     }
 
-    /// Opens the content of an object.
+    /// Opens the content of an object. If the file has grown since, the reader has more bytes than
+    /// the object.
     pub async fn read(&self, object: &FoundObject) -> Result<Arc<FileReader>, ObjectError> {
-        match self.client.open(object.version.inode).await {
+        match self
+            .client
+            .open_version(object.inode, object.version.id)
+            .await
+        {
             // Replaced and collected since it was found.
-            Err(error) if error.is_not_found() => Err(ObjectError::NotFound {
-                key: object.key.clone(),
-            }),
+            Err(ClientError::Refused(Refusal::NotFound | Refusal::NoSnapshot)) => {
+                Err(ObjectError::NotFound {
+                    key: object.key.clone(),
+                })
+            }
             opened => opened.map_err(failed(&object.key)),
         }
     }

@@ -3,16 +3,22 @@
 use std::fmt;
 use std::str::FromStr;
 
-use eggs_proto::InodeId;
+use eggs_proto::{ContentStamp, InodeId};
 
 /// One content of an object: its ETag and its version. Two objects with the same one have the same
 /// bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObjectVersion {
-    /// The inode. Its content never changes, but an empty file can be filled, once.
-    pub inode: InodeId,
-    /// Bytes: tells an empty file from what it was filled with.
+    /// The version of the file. An append keeps it, and every other change makes a new one.
+    pub id: InodeId,
+    /// Bytes: tells the states of a growing file apart.
     pub size: u64,
+}
+
+impl From<ContentStamp> for ObjectVersion {
+    fn from(ContentStamp { version, size }: ContentStamp) -> Self {
+        Self { id: version, size }
+    }
 }
 
 /// The text names no version.
@@ -29,7 +35,7 @@ impl ObjectVersion {
 
 impl fmt::Display for ObjectVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}-{:x}", self.inode.get(), self.size)
+        write!(f, "{:016x}-{:x}", self.id.get(), self.size)
     }
 }
 
@@ -42,11 +48,11 @@ impl FromStr for ObjectVersion {
             .strip_prefix('"')
             .and_then(|text| text.strip_suffix('"'));
         let text = quoted.unwrap_or(text);
-        let (inode, size) = text.split_once('-').ok_or(BadVersion)?;
+        let (id, size) = text.split_once('-').ok_or(BadVersion)?;
         let number = |digits| u64::from_str_radix(digits, 16).map_err(|_| BadVersion);
-        let inode = InodeId::try_from(number(inode)?).map_err(|_| BadVersion)?;
+        let id = InodeId::try_from(number(id)?).map_err(|_| BadVersion)?;
         let version = Self {
-            inode,
+            id,
             size: number(size)?,
         };
         // `+1` and capitals would be other names of the same version.

@@ -95,8 +95,9 @@ impl ObjectWriter {
         match (published, condition) {
             (Ok(linked), _) => Ok(FoundObject {
                 key,
+                inode: linked.inode,
                 version: ObjectVersion {
-                    inode: linked.inode,
+                    id: linked.inode,
                     size,
                 },
                 modified: linked.created.into(),
@@ -128,13 +129,19 @@ impl ObjectWriter {
 
     async fn publish_version(&mut self, before: ObjectVersion) -> Result<Linked, ClientError> {
         let (dir, name) = (self.dir, self.key.name().clone());
-        // The shard compares inodes; only an empty file can have got other content since.
-        if before.size == 0 && self.tree.client.stat(before.inode).await?.size != 0 {
+        let found = self.tree.client.lookup(dir, &name).await?;
+        let content = found.attributes.map(|attributes| attributes.content());
+        if content.map(ObjectVersion::from) != Some(before) {
             return Err(Refusal::Changed.into());
         }
-        let of = before.inode;
+        let of = found.inode;
         let publication = Publication {
-            target: PublishTarget::Version { dir, name, of },
+            target: PublishTarget::Version {
+                dir,
+                name,
+                of,
+                content,
+            },
             attributes: self.tree.owner.of_file(),
             ctime: None,
         };

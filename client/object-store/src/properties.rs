@@ -30,7 +30,7 @@ impl ObjectTree {
     /// The attributes of an object. Extended attributes that stand for none, or are no text, are
     /// left out.
     pub async fn properties(&self, object: &FoundObject) -> Result<Attributes, ObjectError> {
-        let all = match self.client.xattrs(object.version.inode).await {
+        let all = match self.client.xattrs(object.inode).await {
             Err(error) if error.is_not_found() => {
                 let key = object.key.clone();
                 return Err(ObjectError::NotFound { key });

@@ -27,19 +27,31 @@ pub(crate) fn is_kept_object(old: &Snapshot) -> bool {
 
 impl ObjectTree {
     /// The object that has a key, or had it and is still kept. `NotFound` for a version of another
-    /// key.
+    /// key. If its file has grown since, the object is the beginning of the file.
     pub async fn find_version(
         &self,
         key: &ObjectKey,
         version: ObjectVersion,
     ) -> Result<FoundObject, ObjectError> {
-        let is_wanted = |found: &FoundObject| found.version == version;
-        if let Some(current) = self.current(key).await?.filter(is_wanted) {
-            return Ok(current);
+        if let Some(current) = self.current(key).await?
+            && let Some(found) = self.as_version(current, version).await?
+        {
+            return Ok(found);
         }
-        let (_, old) = self.old_version(key, version).await?;
-        let found = self.old_object(key, old).await?;
-        found.filter(is_wanted).ok_or_else(|| missing(key))
+        let (_, old) = self.old_versions(key).await?;
+        // A version keeps its id when it moves to another inode, so the inode is only a hint.
+        let (likely, others): (Vec<_>, Vec<_>) =
+            old.into_iter().partition(|old| old.inode == version.id);
+        let all = stream::iter(likely.into_iter().rev().chain(others));
+        let mut all = all.map(|old| self.old_object(key, old)).buffered(IN_FLIGHT);
+        while let Some(old) = all.try_next().await? {
+            if let Some(old) = old
+                && let Some(found) = self.as_version(old, version).await?
+            {
+                return Ok(found);
+            }
+        }
+        Err(missing(key))
     }
 
     /// The versions of a key. Of more than 65,536 old ones, the oldest are returned.
@@ -47,7 +59,7 @@ impl ObjectTree {
         let current = self.current(key).await?;
         let (_, mut old) = self.old_versions(key).await?;
         if let Some(current) = &current {
-            old.retain(|old| old.inode != current.version.inode);
+            old.retain(|old| old.inode != current.inode);
         }
         let deleted = old
             .last()
@@ -67,10 +79,11 @@ impl ObjectTree {
         version: ObjectVersion,
     ) -> Result<(), ObjectError> {
         let (dir, mut all) = self.old_versions(key).await?;
-        let old = all
-            .pop()
-            .filter(|old| old.inode == version.inode)
-            .ok_or_else(|| missing(key))?;
+        let old = all.pop().ok_or_else(|| missing(key))?;
+        let found = self.old_object(key, old.clone()).await?;
+        if found.is_none_or(|found| found.version != version) {
+            return Err(missing(key));
+        }
         match self
             .client
             .undelete(dir, &old, key.name(), Replace::Never)
@@ -82,6 +95,29 @@ impl ObjectTree {
             Err(ClientError::Refused(Refusal::NoSnapshot)) => Err(missing(key)),
             restored => restored.map_err(failed(key)),
         }
+    }
+
+    /// The object as it was when it had this version; `None` if it never had, or that is gone.
+    async fn as_version(
+        &self,
+        found: FoundObject,
+        version: ObjectVersion,
+    ) -> Result<Option<FoundObject>, ObjectError> {
+        let size = found.version.size;
+        let is_same = found.version.id == version.id;
+        // The first content of a file has the id of the file. When it is replaced it gets another
+        // one, which only the shard knows.
+        let is_first = found.inode == version.id;
+        let wanted = FoundObject { version, ..found };
+        let size = match (is_same, is_first) {
+            (true, _) => size,
+            (false, false) => return Ok(None),
+            (false, true) => match self.read(&wanted).await {
+                Err(ObjectError::NotFound { .. }) => return Ok(None),
+                reader => reader?.size(),
+            },
+        };
+        Ok((size >= version.size).then_some(wanted))
     }
 
     async fn current(&self, key: &ObjectKey) -> Result<Option<FoundObject>, ObjectError> {
@@ -104,16 +140,6 @@ impl ObjectTree {
         Ok((dir, old))
     }
 
-    async fn old_version(
-        &self,
-        key: &ObjectKey,
-        version: ObjectVersion,
-    ) -> Result<(InodeId, Snapshot), ObjectError> {
-        let (dir, old) = self.old_versions(key).await?;
-        let old = old.into_iter().rfind(|old| old.inode == version.inode);
-        Ok((dir, old.ok_or_else(|| missing(key))?))
-    }
-
     /// `None` if it was collected meanwhile.
     async fn old_object(
         &self,
@@ -126,10 +152,8 @@ impl ObjectTree {
         };
         Ok(Some(FoundObject {
             key: key.to_string(),
-            version: ObjectVersion {
-                inode: old.inode,
-                size: attributes.size,
-            },
+            inode: old.inode,
+            version: attributes.content().into(),
             modified: old.key.created.into(),
         }))
     }

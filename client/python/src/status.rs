@@ -7,8 +7,8 @@ const REGULAR: u32 = 0o100_000;
 const SYMLINK: u32 = 0o120_000;
 
 /// Mode, inode, links, uid, gid, size, then access, content and change time in nanoseconds since
-/// 1970, then bytes on disks.
-pub(crate) type Status = (u32, u64, u32, u32, u32, u64, i64, i64, i64, u64);
+/// 1970, then bytes on disks, and the version of the content.
+pub(crate) type Status = (u32, u64, u32, u32, u32, u64, i64, i64, i64, u64, u64);
 
 pub(crate) fn status(attributes: &Attributes) -> Status {
     let kind = match (attributes.mode & SPECIAL_MASK, attributes.inode.kind()) {
@@ -30,5 +30,6 @@ pub(crate) fn status(attributes: &Attributes) -> Status {
         mtime,
         ctime,
         attributes.physical_bytes,
+        attributes.version.into(),
     )
 }

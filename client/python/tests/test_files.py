@@ -132,10 +132,7 @@ def test_no_append_is_lost(fs: eggsfs.FileSystem, home: str) -> None:
         file.write("first")
         with fs.open(path, "a") as other:
             other.write("second")
-        with pytest.raises(OSError) as refused:
-            file.close()
-    assert refused.value.errno == errno.ESTALE
-    assert fs.open(path).read() == "second"
+    assert fs.open(path).read() == "secondfirst"
 
 
 def test_errors_are_those_of_local_files(fs: eggsfs.FileSystem, home: str) -> None:

@@ -130,3 +130,11 @@ def test_progress(spec: EggsFileSystem, home: str, tmp_path: os.PathLike[str]) -
     pytest.importorskip("tqdm")
     spec.get(f"{home}/file", local + "3", callback=TqdmCallback(tqdm_kwargs={"disable": True}))
     assert os.path.getsize(local + "3") == 10_000_000
+
+
+def test_info_has_the_version_of_the_content(spec: EggsFileSystem, home: str) -> None:
+    spec.pipe_file(f"{home}/file", b"one")
+    first = spec.info(f"{home}/file")
+    assert spec.ls(home) == [first]
+    spec.pipe_file(f"{home}/file", b"two")
+    assert spec.info(f"{home}/file")["version"] != first["version"]

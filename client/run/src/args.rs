@@ -32,10 +32,6 @@ pub struct StartArgs {
     /// Do not mount.
     #[arg(long, conflicts_with = "mount")]
     pub no_mount: bool,
-    /// Let programs on the mount change files that exist. Each change becomes a new version of the
-    /// file.
-    #[arg(long, conflicts_with = "no_mount")]
-    pub edit: bool,
     /// Replicas of each metadata group and of the registry: 1, 3 or 5.
     #[arg(long, value_parser = ["1", "3", "5"])]
     pub meta_replicas: Option<String>,

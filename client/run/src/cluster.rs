@@ -97,7 +97,6 @@ fn prepare(
         },
         addresses: &addresses,
         mount: mount.clone(),
-        edit: args.edit,
         disk_capacity_bytes: preflight::disk_share(layout, disks)?,
     };
     let mut specs = plan(&inputs);

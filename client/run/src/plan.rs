@@ -93,8 +93,6 @@ pub struct PlanInputs<'a> {
     pub addresses: &'a ClusterAddresses,
     /// `None` with `--no-mount`.
     pub mount: Option<PathBuf>,
-    /// Whether programs can edit files on the mount.
-    pub edit: bool,
     /// Capacity of one disk directory in bytes.
     pub disk_capacity_bytes: u64,
 }
@@ -299,15 +297,12 @@ fn gc(inputs: &PlanInputs<'_>) -> ProcessSpec {
 }
 
 fn fuse(inputs: &PlanInputs<'_>, mount: String) -> ProcessSpec {
-    let mut args = vec![
+    let args = vec![
         format!("--registry={}", listed(&inputs.addresses.registry)),
         format!("--secret-file={}", inputs.layout.client_secret().display()),
         format!("--mount={mount}"),
         format!("--ready-file={}", inputs.layout.mounted().display()),
     ];
-    if inputs.edit {
-        args.push("--edit".into());
-    }
     ProcessSpec {
         name: "fuse0".into(),
         program: ServerProgram::Fuse,
@@ -369,7 +364,6 @@ mod tests {
             founding,
             addresses: &addresses,
             mount,
-            edit: false,
             disk_capacity_bytes: 1 << 30,
         };
         plan(&inputs)

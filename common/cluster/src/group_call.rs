@@ -115,6 +115,8 @@ impl ClusterClient {
             let targets = self.targets(call.group);
             let (first, willing) = match call.replica {
                 ReplicaChoice::Leader => (self.leader(call.group), None),
+                // A follower has named the leader, which alone can recall a draft.
+                ReplicaChoice::AnyReplica(_) if route.follows_hint() => (None, None),
                 ReplicaChoice::AnyReplica(_) => (
                     None,
                     Some(self.state.replica_health.healthy(targets.clone())),

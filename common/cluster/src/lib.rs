@@ -13,6 +13,7 @@
 //! | Does a change fit into the quotas above it? | `quota/check.rs`, without I/O |
 //! | Which formats may this process use? | `program.rs`, [`ClusterClient::permits`] |
 //! | Which rights does a request of a restricted client need? | `access/needs.rs`, without I/O |
+//! | Does the client have them? | `access/check.rs`, without I/O |
 //!
 //! Servers also report to the registry in the background:
 //!

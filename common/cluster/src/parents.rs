@@ -74,17 +74,17 @@ impl ParentView {
 }
 
 /// Adds an entry. If there are too many, it forgets the older half of them.
-pub(crate) fn remember<T>(
-    all: &mut BTreeMap<InodeId, TimedValue<T>>,
-    dir: InodeId,
+pub(crate) fn remember<K: Ord, T>(
+    all: &mut BTreeMap<K, TimedValue<T>>,
+    key: K,
     value: T,
     now: Duration,
 ) {
-    if all.len() >= REMEMBERED_MAX && !all.contains_key(&dir) {
+    if all.len() >= REMEMBERED_MAX && !all.contains_key(&key) {
         let mut times: Vec<Duration> = all.values().map(|known| known.at).collect();
         let (_, middle, _) = times.select_nth_unstable(REMEMBERED_MAX / 2);
         let middle = *middle;
         all.retain(|_, known| known.at > middle);
     }
-    all.insert(dir, TimedValue { value, at: now });
+    all.insert(key, TimedValue { value, at: now });
 }

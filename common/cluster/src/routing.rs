@@ -140,6 +140,11 @@ impl<R: Replica> ReplicaOrder<R> {
         }
     }
 
+    /// Returns true if the last replica has named the one to ask now.
+    pub(crate) const fn follows_hint(&self) -> bool {
+        self.named.is_some()
+    }
+
     /// Returns the replica to ask now. Only the first attempt uses the remembered leader.
     pub fn choose(&mut self, targets: &[R], leader: Option<NodeId>) -> Option<R> {
         // A successor usually serves at the address of its predecessor.

@@ -19,6 +19,10 @@ use eggs_proto::{FeatureLevel, NodeId};
 use eggs_raft::lost_store;
 use serde::{Deserialize, Serialize};
 
+/// The layout of stored values. Unlike a feature level, it has no upgrade. Labels of layout 1 do
+/// not have the field.
+const LAYOUT: u32 = 2;
+
 const REGISTRY_PROGRAM: &str = "eggsshuckle";
 
 /// Whether the registry has bound the name of the process to its directory.
@@ -60,6 +64,7 @@ pub struct ProcessIdentity {
 #[derive(Debug, Serialize, Deserialize)]
 struct DirectoryLabel {
     format: FeatureLevel,
+    layout: Option<u32>,
     #[serde(flatten)]
     owner: LabelOwner,
     incarnation: u64,
@@ -149,6 +154,17 @@ pub enum LabelError {
         /// The name of the label.
         label: &'static str,
     },
+    /// The directory has values that this program cannot read.
+    #[error(
+        "{path} (--dir) has data of layout {found}, and this program reads only layout {LAYOUT}; \
+         copy the files to a new cluster"
+    )]
+    Layout {
+        /// The directory.
+        path: PathBuf,
+        /// Its layout.
+        found: u32,
+    },
     /// The system gives no random numbers.
     #[error("the system gives no random numbers")]
     NoEntropy,
@@ -206,6 +222,7 @@ impl DataDirectory {
         let _alone = CHANGING.lock();
         let label = DirectoryLabel {
             format: self.level(),
+            layout: Some(LAYOUT),
             owner: self.owner(identity.node, &identity.binding),
             incarnation: identity.incarnation,
             places: identity.places.iter().map(NodeId::to_string).collect(),
@@ -335,6 +352,12 @@ impl DataDirectory {
             });
         }
         let label: DirectoryLabel = serde_json::from_slice(text).map_err(|_| malformed())?;
+        if label.layout != Some(LAYOUT) {
+            return Err(LabelError::Layout {
+                path: self.path.clone(),
+                found: label.layout.unwrap_or(1),
+            });
+        }
         let owner = label.owner;
         let binding = owner.binding();
         let node: Option<NodeId> = owner.node().parse().ok();
@@ -462,13 +485,13 @@ mod tests {
         let labels = [
             (
                 "LABEL",
-                r#"{"format":1,"program":"eggsshuckle","node":"shuckle1000003","cluster":"eggsfs",
+                r#"{"format":1,"layout":2,"program":"eggsshuckle","node":"shuckle1000003","cluster":"eggsfs",
                 "past":{"some":{"founders":[5]}},"incarnation":18446744073709551615,"places":["shuckle3"]}"#,
                 vec![5],
             ),
             (
                 "label.json",
-                r#"{"format":1,"process":"shard1000003","standing":"settled",
+                r#"{"format":1,"layout":2,"process":"shard1000003","standing":"settled",
                 "incarnation":18446744073709551615,"places":["shard3"]}"#,
                 vec![],
             ),
@@ -489,6 +512,9 @@ mod tests {
             directory.keep(&identity).unwrap();
             let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
             assert_eq!(json(&fs::read_to_string(&path).unwrap()), json(text));
+            fs::write(&path, text.replace(r#""layout":2,"#, "")).unwrap();
+            let refused = directory.claim();
+            assert!(matches!(refused, Err(LabelError::Layout { found: 1, .. })));
         }
     }
 

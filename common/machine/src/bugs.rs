@@ -89,8 +89,18 @@ pub enum Bug {
     /// Collecting one name of a file destroys the file, although other directories have names of
     /// it.
     FirstReferenceTakesFile,
-    /// Content is written into a file that already has some.
-    FilledTwice,
+    /// A commit is accepted although the file has changed since its base.
+    OutdatedBaseAccepted,
+    /// An append drops the bytes that the last page had before.
+    AppendLosesTail,
+    /// The collector destroys a draft at its deadline.
+    DraftDestroyed,
+    /// Two clients get conflicting locks of a file.
+    ConflictingLockGranted,
+    /// A change does not wait for the leases of other clients.
+    LeaseNotAwaited,
+    /// A request does not wait for the owner of a draft.
+    DraftNotRecalled,
     /// Blocks become garbage although another file shares them.
     SharedBlocksDiscarded,
     /// Healing an extent leaves the old blocks in files that share it.
@@ -119,7 +129,7 @@ pub enum Bug {
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 51] = [
+    pub const ALL: [Self; 56] = [
         Self::ReplyBeforeCommit,
         Self::DedupRecordLost,
         Self::TimeRunsBackwards,
@@ -158,7 +168,12 @@ impl Bug {
         Self::ServiceTakenTwice,
         Self::LastNameTakesFile,
         Self::FirstReferenceTakesFile,
-        Self::FilledTwice,
+        Self::OutdatedBaseAccepted,
+        Self::AppendLosesTail,
+        Self::DraftDestroyed,
+        Self::ConflictingLockGranted,
+        Self::LeaseNotAwaited,
+        Self::DraftNotRecalled,
         Self::SharedBlocksDiscarded,
         Self::SharersNotHealed,
         Self::UnansweredStepDone,

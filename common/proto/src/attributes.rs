@@ -63,6 +63,27 @@ pub struct Attributes {
     pub atime: FileTime,
     /// When the inode was made.
     pub created: FileTime,
+    /// The version of the content. It is the inode itself until the content is first replaced.
+    pub version: InodeId,
+}
+
+/// Identifies the bytes of a file. A version only grows, so equal stamps mean equal bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct ContentStamp {
+    /// The version.
+    pub version: InodeId,
+    /// Its size in bytes.
+    pub size: u64,
+}
+
+impl Attributes {
+    /// Identifies the bytes of the file.
+    pub const fn content(&self) -> ContentStamp {
+        ContentStamp {
+            version: self.version,
+            size: self.size,
+        }
+    }
 }
 
 /// Attributes for a new inode.

@@ -23,7 +23,7 @@ impl CdcOperation {
             | Self::Rename { .. }
             | Self::UndeleteDirectory { .. }
             | Self::Link { .. } => Growth::Grows,
-            Self::RemoveDirectory { .. } => Growth::Finishes,
+            Self::RemoveDirectory { .. } | Self::SetAside { .. } => Growth::Finishes,
         }
     }
 }

@@ -26,7 +26,7 @@ use sha2::Sha256;
 use crate::{ClientIdentity, encode};
 
 /// The version of a handshake that goes on in TLS 1.3.
-pub const HELLO_VERSION_ENCRYPTED: u8 = 2;
+pub const HELLO_VERSION_ENCRYPTED: u8 = 4;
 
 /// The end of the nonce of a server that wants to encrypt. The proofs include it, so a client that
 /// is told to go on in the clear learns of the attack

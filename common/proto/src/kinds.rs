@@ -27,12 +27,12 @@ kinds! {
     ShardQuery:
     Lookup Stat List ReadLink Extents Directory Snapshots VisitTransients VisitDirectories VisitFiles
     VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Audit Tree
-    AuditTrees DirectoryAtLevel
+    AuditTrees DirectoryAtLevel TestLock
 }
 
 kinds! {
     CdcOperation:
-    MakeDirectory RemoveDirectory Rename UndeleteDirectory Link
+    MakeDirectory RemoveDirectory Rename UndeleteDirectory Link SetAside
 }
 
 kinds! {
@@ -63,7 +63,7 @@ impl ShardRequest {
             | Self::ChangeFor { change, .. }
             | Self::ChangePlaced { change, .. } => change.kind(),
             Self::Lease(_) => "Lease",
-            Self::HoldName(_) => "HoldName",
+            Self::AwaitRecall(_) => "AwaitRecall",
         }
     }
 }

@@ -60,12 +60,6 @@ impl Feature {
         since: FeatureLevel(2),
     };
 
-    /// [`LockName`](crate::shard::LockName).
-    pub const NAME_LOCKS: Self = Self {
-        name: "locks between hosts",
-        since: FeatureLevel(2),
-    };
-
     /// Files on disks that hold many small blocks.
     pub const PACKS: Self = Self {
         name: "packs of small blocks",

@@ -41,7 +41,8 @@ pub mod work;
 mod xattr;
 
 pub use attributes::{
-    AttributeChange, Attributes, MODE_MASK, NewAttributes, NewTime, SPECIAL_MASK, SpecialKind,
+    AttributeChange, Attributes, ContentStamp, MODE_MASK, NewAttributes, NewTime, SPECIAL_MASK,
+    SpecialKind,
 };
 pub use certificate::{BlockFacts, MacTag, ServiceKey, Statement};
 pub use checksum::{BlockSum, Checksum};

@@ -31,8 +31,16 @@ pub const PAYLOAD_BYTES_MAX: u32 = 100 << 20;
 pub const LIST_ENTRIES_MAX: u32 = 4096;
 /// Most names of a directory that are told with a lease of it.
 pub const LEASED_NAMES_MAX: u32 = 256;
-/// Longest time for which a client may make others wait for a name, in milliseconds.
-pub const NAME_HOLD_MS_MAX: u32 = 500;
+/// A draft that its owner does not renew ends after this time, in milliseconds.
+pub const DRAFT_MS: u64 = 15_000;
+/// Time between two renewals of a draft or of a turn, in milliseconds.
+pub const DRAFT_RENEW_MS: u64 = 3_000;
+/// Most drafts of one directory or file.
+pub const DRAFTS_MAX: usize = 65_536;
+/// How long a request waits for the owner of a draft, in milliseconds.
+pub const RECALL_MS: u64 = 2_000;
+/// How long the leader keeps an `AwaitRecall` without a recall, in milliseconds.
+pub const RECALL_POLL_MS: u64 = 1_000;
 /// Longest time a request may ask for, in milliseconds.
 pub const DEADLINE_MS_MAX: u32 = 120_000;
 /// A transient file that nobody changes is destroyed after this time, in milliseconds.
@@ -58,8 +66,14 @@ pub const EXCLUDE_MAX: usize = 256;
 pub const CERTIFY_EXTENTS_MAX: usize = 16;
 /// Most names that a file may have, as in ext4.
 pub const LINKS_MAX: u32 = 65_000;
-/// Most extents that an empty file can be given at once.
-pub const FILL_EXTENTS_MAX: usize = 1024;
+/// Most extents that one commit moves into a file, or out of it: 5 TiB with the default policies.
+pub const COMMIT_EXTENTS_MAX: usize = 1 << 18;
+/// Most bytes at the end of a growing file that are kept in the metadata.
+pub const TAIL_BYTES_MAX: usize = 64 << 10;
+/// Most bytes at the end of a growing file that one commit stores anew.
+pub const REWRITE_BYTES_MAX: u64 = 32 << 20;
+/// Shortest time between two old versions of a file that is edited, in milliseconds.
+pub const VERSION_MS_MIN: u64 = 60_000;
 /// Most extents that one request shares with another file.
 pub const SHARE_EXTENTS_MAX: usize = 256;
 /// Most files that share an extent. Healing one of its blocks changes all of them at once.
@@ -80,8 +94,12 @@ pub const XATTRS_BYTES_MAX: usize = 256 << 10;
 pub const LOCK_LEASE_MS: u64 = 90_000;
 /// Time between two renewals of an advisory lock, in milliseconds.
 pub const LOCK_RENEW_MS: u64 = 10_000;
-/// Most advisory locks on one name. One in 4,096 other names of its shard counts, too.
+/// How long a turn to commit lasts without a renewal, in milliseconds.
+pub const TURN_MS: u64 = 10_000;
+/// Most clients with locks of one file. One in 4,096 other files of its shard counts, too.
 pub const LOCKS_MAX: usize = 1024;
+/// Most locked ranges that one client has of one file.
+pub const LOCK_RANGES_MAX: usize = 256;
 /// Most records that one audit request looks at.
 pub const AUDIT_RECORDS_MAX: u32 = 1 << 16;
 /// Longest cursor of an audit, in bytes.

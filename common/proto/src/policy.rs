@@ -59,11 +59,16 @@ pub struct AgePolicy {
     pub hdd_after_ms: Option<u64>,
 }
 
-/// Whether mounts let programs change published files.
+/// How mounts let programs change a file with content. Replacing all of it is always possible, and
+/// so is filling a file without a stored byte.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EditPolicy {
-    /// If true, a change makes a new version. If false, it fails unless the mount has `--edit`.
-    pub allowed: bool,
+pub enum EditPolicy {
+    /// Not at all.
+    Off,
+    /// A file may grow, but its stored bytes never change.
+    Append,
+    /// In any way.
+    On,
 }
 
 /// The kinds of policy.
@@ -250,7 +255,7 @@ impl Default for PolicySet {
                 inline_bytes_max: 4096,
             },
             age: AgePolicy { hdd_after_ms: None },
-            edit: EditPolicy { allowed: false },
+            edit: EditPolicy::Append,
         }
     }
 }

@@ -339,6 +339,14 @@ impl Group {
         (self.is_leader() && !restoring.is_under_way()).then_some((term, restores))
     }
 
+    /// True if this replica has applied an entry of the current term, and so all older entries.
+    pub fn has_applied_own_term(&self) -> bool {
+        let raft = &self.replica.raft;
+        let term = raft.server_metrics().borrow_watched().vote.leader_id.term;
+        let applied = raft.data_metrics().borrow_watched().last_applied;
+        applied.is_some_and(|applied| applied.leader_id.term == term)
+    }
+
     /// The current status of this replica.
     pub fn status(&self) -> GroupStatus {
         let change_context = self.replica.change_context();

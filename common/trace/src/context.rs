@@ -16,6 +16,8 @@ pub struct TraceContext {
     id: Option<TraceId>,
     /// Kind of the request, for the log.
     request: Cell<&'static str>,
+    /// Whether the request waits on purpose, so that it is never slow.
+    pub(crate) waits: Cell<bool>,
     /// The step that new steps belong to; `None` if nothing is recorded.
     pub(crate) parent: Option<StepParent>,
 }
@@ -78,6 +80,12 @@ pub fn current_id() -> Option<TraceId> {
 pub fn name_request(kind: &'static str) {
     // Fails only in a task without a context, whose requests are not logged.
     let _ = CURRENT.try_with(|context| context.request.set(kind));
+}
+
+/// Tells that the current request waits on purpose, for a lock or an event. It is not logged as
+/// slow.
+pub fn expect_waiting() {
+    let _ = CURRENT.try_with(|context| context.waits.set(true));
 }
 
 /// Runs a future that is about to be spawned in the context of the current task.

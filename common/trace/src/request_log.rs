@@ -24,8 +24,9 @@ pub fn set_slow_threshold(threshold: Duration) {
 /// Logs the current request if it was slow, or if its client asked for a trace. `client` is the
 /// peer or program that waits for it.
 pub fn log_request(kind: &dyn Debug, client: &dyn Display, took: Duration) {
-    let is_slow = took.as_micros() >= u128::from(SLOW_MICROS.load(Ordering::Relaxed));
     let context = TraceContext::current();
+    let is_long = took.as_micros() >= u128::from(SLOW_MICROS.load(Ordering::Relaxed));
+    let is_slow = is_long && !context.waits.get();
     if !is_slow && !context.is_recording() {
         // Costs nothing unless the operator asks for this level.
         tracing::debug!(?kind, request = context.request(), %client, ?took, "request");

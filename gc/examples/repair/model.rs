@@ -256,6 +256,10 @@ impl HealCluster for ModelCollector<'_> {
             ShardQuery::Extents { file, .. } => ShardReply::Extents {
                 extents: cluster.damaged_extents(file),
                 more: false,
+                content: eggs_proto::ContentStamp {
+                    version: file,
+                    size: 0,
+                },
             },
             other => panic!("the model has no answer to {other:?}"),
         })

@@ -92,6 +92,15 @@ fn refusal(operation: &CdcOperation) -> Option<Refusal> {
             }
             [source, target]
         }
+        CdcOperation::SetAside { file, place } => {
+            if file.is_directory() {
+                return Some(Refusal::IsDirectory);
+            }
+            if file.shard() == place.dir.shard() {
+                return Some(Refusal::Invalid(InvalidArgument::Kind));
+            }
+            [place, place]
+        }
     };
     let directories = entries.iter().all(|entry| entry.dir.is_directory());
     (!directories).then_some(Refusal::NotDirectory)
@@ -107,6 +116,7 @@ fn first(store: &mut dyn Store, operation: &CdcOperation) -> Result<TransactionS
             TransactionStep::Create { dir }
         }
         CdcOperation::RemoveDirectory { .. } => TransactionStep::LockSource,
+        CdcOperation::SetAside { .. } => TransactionStep::LockPlace,
         CdcOperation::UndeleteDirectory { inode, .. } => TransactionStep::Revive { dir: *inode },
         CdcOperation::Rename {
             source,

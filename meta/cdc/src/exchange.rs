@@ -76,7 +76,10 @@ pub(crate) fn forward(transaction: &Transaction) -> Option<NextAction> {
         | TransactionStep::Rebury { .. }
         | TransactionStep::AddReference { .. }
         | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked => None,
+        | TransactionStep::KeepLinked
+        | TransactionStep::LockPlace
+        | TransactionStep::SettleDraft(_)
+        | TransactionStep::EnterDraft => None,
     }
 }
 

@@ -124,16 +124,19 @@ fn about(transaction: TransactionId, record: &Transaction) -> RunningTransaction
         | TransactionStep::KeepTarget
         | TransactionStep::KeepSource
         | TransactionStep::KeepLinked
-        | TransactionStep::LockVersion => None,
+        | TransactionStep::LockVersion
+        | TransactionStep::LockPlace
+        | TransactionStep::SettleDraft(_)
+        | TransactionStep::EnterDraft => None,
     };
     let target = match record.target {
         TargetLock::Held(inode) => inode,
         TargetLock::NotHeld => None,
     };
     let requested = match &record.operation {
-        CdcOperation::UndeleteDirectory { inode, .. } | CdcOperation::Link { file: inode, .. } => {
-            Some(*inode)
-        }
+        CdcOperation::UndeleteDirectory { inode, .. }
+        | CdcOperation::Link { file: inode, .. }
+        | CdcOperation::SetAside { file: inode, .. } => Some(*inode),
         CdcOperation::MakeDirectory { .. }
         | CdcOperation::RemoveDirectory { .. }
         | CdcOperation::Rename { .. } => None,
@@ -210,11 +213,14 @@ fn leaves(transaction: &Transaction) -> Option<InodeId> {
         | TransactionStep::SettleBack { .. }
         | TransactionStep::SetSource { .. }
         | TransactionStep::AddReference { .. }
-        | TransactionStep::KeepLinked => false,
+        | TransactionStep::KeepLinked
+        | TransactionStep::LockPlace
+        | TransactionStep::SettleDraft(_)
+        | TransactionStep::EnterDraft => false,
     };
     let source_stays = match &transaction.operation {
         CdcOperation::Rename { replace, .. } => *replace == Replace::Exchange,
-        CdcOperation::Link { .. } => true,
+        CdcOperation::Link { .. } | CdcOperation::SetAside { .. } => true,
         CdcOperation::MakeDirectory { .. }
         | CdcOperation::RemoveDirectory { .. }
         | CdcOperation::UndeleteDirectory { .. } => false,

@@ -53,6 +53,7 @@ mod rename;
 mod repair_parent;
 mod restore;
 mod rollback;
+mod set_aside;
 mod state;
 mod transaction;
 mod undelete_directory;

@@ -12,7 +12,7 @@ use crate::link::LinkRequest;
 use crate::transaction::{NextAction, RenameRequest, Transaction};
 use crate::{
     CdcAnswer, CdcCommand, StepOutcome, StuckTransaction, TransactionOutcome, begin, keys, link,
-    make_directory, outcomes, remove_directory, rename, repair_parent, restore, state,
+    make_directory, outcomes, remove_directory, rename, repair_parent, restore, set_aside, state,
     undelete_directory,
 };
 
@@ -133,6 +133,7 @@ fn advance(
             };
             Ok(link::advance(transaction, link, outcome, context))
         }
+        CdcOperation::SetAside { .. } => Ok(set_aside::advance(transaction, outcome, context)),
     }
 }
 

@@ -7,8 +7,8 @@ use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
     AbandonDirectory, AddReference, CreateDirectory, DetachDirectory, DirectoryOutcome,
     LinkDirectory, LockDentry, LockPurpose, LockVersion, ReleaseAction, ReleaseDentry, Replace,
-    RestoreDentry, ReviveDirectory, SettleDirectory, ShardCall, ShardChange, ShardRequest,
-    SnapshotKey,
+    RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory, ShardCall, ShardChange,
+    ShardRequest, SnapshotKey,
 };
 use eggs_proto::{InodeId, RequestId, ShardId, Time, TransactionId};
 
@@ -119,7 +119,8 @@ fn step_of(id: TransactionId, transaction: &Transaction) -> Result<NextStep, Fau
         | TransactionStep::LockTarget { .. }
         | TransactionStep::Link { .. }
         | TransactionStep::Revive { .. }
-        | TransactionStep::LockVersion => Some(LOCK_WAIT_MS),
+        | TransactionStep::LockVersion
+        | TransactionStep::LockPlace => Some(LOCK_WAIT_MS),
         TransactionStep::Detach { .. } | TransactionStep::AddReference { .. } => {
             Some(DETACH_WAIT_MS)
         }
@@ -138,7 +139,9 @@ fn step_of(id: TransactionId, transaction: &Transaction) -> Result<NextStep, Fau
         | TransactionStep::SettleBack { .. }
         | TransactionStep::SetSource { .. }
         | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked => None,
+        | TransactionStep::KeepLinked
+        | TransactionStep::SettleDraft(_)
+        | TransactionStep::EnterDraft => None,
     };
     Ok(NextStep {
         transaction: id,
@@ -212,7 +215,8 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
                 CdcOperation::Rename { .. }
                 | CdcOperation::MakeDirectory { .. }
                 | CdcOperation::RemoveDirectory { .. }
-                | CdcOperation::UndeleteDirectory { .. } => None,
+                | CdcOperation::UndeleteDirectory { .. }
+                | CdcOperation::SetAside { .. } => None,
             };
             let purpose = match expected.is_some() || record.linked {
                 true => LockPurpose::Link { expected },
@@ -232,7 +236,8 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
                 CdcOperation::Rename { .. }
                 | CdcOperation::MakeDirectory { .. }
                 | CdcOperation::RemoveDirectory { .. }
-                | CdcOperation::UndeleteDirectory { .. } => Replace::Files,
+                | CdcOperation::UndeleteDirectory { .. }
+                | CdcOperation::SetAside { .. } => Replace::Files,
             };
             lock(target?, LockPurpose::Target { replace, kind })
         }
@@ -293,7 +298,28 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
         }
         TransactionStep::SetLink { file } => release(target?, ReleaseAction::SetLink { file }),
         TransactionStep::KeepLinked => release(source?, ReleaseAction::KeepLinked),
+        TransactionStep::LockPlace => lock(target?, LockPurpose::SetAside),
+        TransactionStep::SettleDraft(step) => {
+            let (file, place) = (draft(record)?, target?.clone());
+            (file.shard(), SettleAbandoned { file, place, step }.into())
+        }
+        TransactionStep::EnterDraft => {
+            let file = draft(record)?;
+            release(target?, ReleaseAction::SetAside { file })
+        }
     })
+}
+
+/// The draft that a transaction sets aside.
+const fn draft(record: &Transaction) -> Option<InodeId> {
+    match record.operation {
+        CdcOperation::SetAside { file, .. } => Some(file),
+        CdcOperation::MakeDirectory { .. }
+        | CdcOperation::RemoveDirectory { .. }
+        | CdcOperation::Rename { .. }
+        | CdcOperation::UndeleteDirectory { .. }
+        | CdcOperation::Link { .. } => None,
+    }
 }
 
 /// A removed directory that a transaction restores.
@@ -311,6 +337,7 @@ fn removed_directory(record: &Transaction) -> Option<RemovedDirectory> {
         CdcOperation::MakeDirectory { .. }
         | CdcOperation::RemoveDirectory { .. }
         | CdcOperation::Rename { .. }
-        | CdcOperation::Link { .. } => None,
+        | CdcOperation::Link { .. }
+        | CdcOperation::SetAside { .. } => None,
     }
 }

@@ -274,6 +274,9 @@ fn forward(
         | TransactionStep::SetSource { .. }
         | TransactionStep::AddReference { .. }
         | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked => rollback::advance(transaction, step, outcome),
+        | TransactionStep::KeepLinked
+        | TransactionStep::LockPlace
+        | TransactionStep::SettleDraft(_)
+        | TransactionStep::EnterDraft => rollback::advance(transaction, step, outcome),
     }
 }

@@ -47,7 +47,10 @@ pub(crate) fn advance(
         | TransactionStep::SetSource { .. }
         | TransactionStep::AddReference { .. }
         | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked => {}
+        | TransactionStep::KeepLinked
+        | TransactionStep::LockPlace
+        | TransactionStep::SettleDraft(_)
+        | TransactionStep::EnterDraft => {}
     }
     next(transaction)
 }

@@ -2,7 +2,7 @@
 
 use eggs_machine::Stored;
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::Replace;
+use eggs_proto::shard::{AbandonedStep, Replace};
 use eggs_proto::{InodeId, InodeKind, NameHash, RequestId, Time};
 use serde::{Deserialize, Serialize};
 
@@ -96,6 +96,14 @@ pub(crate) enum TransactionStep {
     SetLink { file: InodeId },
     /// Unlock the source's name. Its file has other names now.
     KeepLinked,
+
+    // An old version from a draft of another shard:
+    /// Lock the name of the draft.
+    LockPlace,
+    /// Check, adopt or give up the draft. The adoption is the commit point.
+    SettleDraft(AbandonedStep),
+    /// Add the snapshot, and unlock the name.
+    EnterDraft,
 }
 
 /// What a transaction does after a reply.
@@ -115,17 +123,20 @@ impl Transaction {
     /// The name that the file or directory has so far, if any.
     pub fn source_entry(&self) -> Option<&EntryName> {
         match &self.operation {
-            CdcOperation::MakeDirectory { .. } | CdcOperation::UndeleteDirectory { .. } => None,
+            CdcOperation::MakeDirectory { .. }
+            | CdcOperation::UndeleteDirectory { .. }
+            | CdcOperation::SetAside { .. } => None,
             CdcOperation::RemoveDirectory { entry } => Some(entry),
             CdcOperation::Rename { source, .. } | CdcOperation::Link { source, .. } => Some(source),
         }
     }
 
-    /// The name that the transaction sets, if any.
+    /// The name that the transaction sets or gives an old version, if any.
     pub fn target_entry(&self) -> Option<&EntryName> {
         match &self.operation {
             CdcOperation::MakeDirectory { entry, .. }
-            | CdcOperation::UndeleteDirectory { entry, .. } => Some(entry),
+            | CdcOperation::UndeleteDirectory { entry, .. }
+            | CdcOperation::SetAside { place: entry, .. } => Some(entry),
             CdcOperation::RemoveDirectory { .. } => None,
             CdcOperation::Rename { target, .. } | CdcOperation::Link { target, .. } => Some(target),
         }
@@ -143,7 +154,9 @@ impl TransactionStep {
             | Self::Detach { .. }
             | Self::Revive { .. }
             | Self::LockVersion
-            | Self::AddReference { .. } => false,
+            | Self::AddReference { .. }
+            | Self::LockPlace
+            | Self::SettleDraft(_) => false,
             Self::Abandon { .. }
             | Self::SetTarget { .. }
             | Self::SettleMoved { .. }
@@ -158,7 +171,8 @@ impl TransactionStep {
             | Self::SettleBack { .. }
             | Self::SetSource { .. }
             | Self::SetLink { .. }
-            | Self::KeepLinked => true,
+            | Self::KeepLinked
+            | Self::EnterDraft => true,
         }
     }
 }

@@ -5,7 +5,9 @@
 
 use eggs_cluster::access::{AccessWatch, AuditLog};
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::{PublishTarget, ShardChange as C};
+use eggs_proto::shard::{
+    CommitContent, ContentChange, DraftFate, DraftTerms, PublishTarget, ShardChange as C,
+};
 use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId};
 use eggs_rpc::Peer;
 use serde_json::json;
@@ -16,7 +18,7 @@ pub(crate) struct AuditedChange {
     verb: &'static str,
     /// The names that it changes, the old one first.
     names: Vec<EntryName>,
-    /// The inode whose attributes it changes.
+    /// The inode whose attributes or content it changes.
     pub(crate) inode: Option<InodeId>,
 }
 
@@ -43,11 +45,36 @@ impl AuditedChange {
                 inode: Some(inode),
             })
         };
+        // A draft may be shown without any further request, at its deadline.
+        let of_draft = |verb, terms: &DraftTerms| {
+            let change = named(verb, terms.place.dir, &[&terms.place.name])?;
+            let inode = terms.replaces;
+            Some(Self { inode, ..change })
+        };
         match change {
+            C::Commit(CommitContent {
+                file,
+                draft: None,
+                change,
+                ..
+            }) => match change {
+                ContentChange::Append(_) | ContentChange::Extend { .. } => {
+                    of_inode("append", *file)
+                }
+                ContentChange::Replace { place, .. } => Some(Self {
+                    inode: Some(*file),
+                    ..named("write", place.dir, &[&place.name])?
+                }),
+            },
+            C::SaveDraft(draft) => of_draft("write", &draft.terms),
+            C::RenewDraft(draft) => of_draft("renew", &draft.terms),
+            C::EndDraft(draft) => match draft.fate {
+                DraftFate::Show => None,
+                DraftFate::SetAside => of_inode("setaside", draft.file),
+            },
             C::Publish(publish) => match &publish.target {
                 PublishTarget::Name { dir, name, .. }
-                | PublishTarget::Version { dir, name, .. }
-                | PublishTarget::Content { dir, name, .. } => named("write", *dir, &[name]),
+                | PublishTarget::Version { dir, name, .. } => named("write", *dir, &[name]),
             },
             C::CreateFile(file) => named("write", file.dir, &[&file.name]),
             C::Symlink(link) => named("symlink", link.dir, &[&link.name]),
@@ -91,6 +118,8 @@ impl AuditedChange {
             | C::Repair(_)
             | C::ReportTrees(_)
             | C::SettleTrees(_)
+            | C::WatchFiles(_)
+            | C::SettleAbandoned(_)
             | C::AdvanceTime(_)
             | C::BeginHeal(_)
             | C::FinishHeal(_)
@@ -98,7 +127,8 @@ impl AuditedChange {
             | C::DropReference(_)
             | C::ReportReferences(_)
             | C::AssignToHdd(_)
-            | C::LockName(_)
+            | C::SetLocks(_)
+            | C::Commit(CommitContent { draft: Some(_), .. })
             | C::SettleReferences(_) => None,
         }
     }
@@ -110,6 +140,7 @@ impl AuditedChange {
             CdcOperation::UndeleteDirectory { entry, .. } => ("undelete", vec![entry]),
             CdcOperation::Rename { source, target, .. } => ("rename", vec![source, target]),
             CdcOperation::Link { source, target, .. } => ("link", vec![source, target]),
+            CdcOperation::SetAside { place, .. } => ("setaside", vec![place]),
         };
         Self {
             id,
@@ -127,6 +158,12 @@ impl AuditedChange {
         holder: Option<InodeId>,
         answer: impl Future<Output = CallResult<T>>,
     ) -> CallResult<T> {
+        // The client chooses the name of new content. It says enough if its directory has the file.
+        let is_named = self.names.iter().any(|entry| Some(entry.dir) == holder);
+        let (holder, inode) = match is_named {
+            true => (None, None),
+            false => (holder, self.inode),
+        };
         let dirs: Vec<_> = self
             .names
             .iter()
@@ -147,7 +184,7 @@ impl AuditedChange {
             "change": self.verb,
             "directories": dirs,
             "names": names.collect::<Vec<_>>(),
-            "inode": self.inode,
+            "inode": inode,
         });
         AuditLog::watched(peer, line.clone());
         let answer = answer.await;

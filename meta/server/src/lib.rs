@@ -8,12 +8,12 @@
 //! **Invariant:** each request gets a reply. Bytes that do not decode have no other effect.
 //!
 //! **Invariant:** refusals of changes go through the log, so a retry gets the same refusal.
-//! Exception: a full metadata disk refuses clients without logging ([`admission`]).
+//! Exception: a full metadata disk refuses clients without logging
+//! ([`eggs_shard::leader::admit`]).
 
 // A server must not keep its data in memory only.
 const _: () = assert!(!eggs_raft::SIMULATED);
 
-mod admission;
 pub mod args;
 mod audited_change;
 mod cdc;

@@ -5,12 +5,13 @@
 
 use eggs_machine::golden::{dump, load};
 use eggs_proto::audit::{RecountFrom, ShardRepair};
+use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     AddHole, AddName, AdvanceTime, BeginCollect, CreateSymlink, DetachDirectory, DirectoryOutcome,
-    JobProgress, LockDentry, LockPurpose, ReleaseAction, ReleaseDentry, RenameDentry, Replace,
-    ReportTrees, ReserveName, ScrapTransient, SetPolicy, SetXattr, SettleDirectory, ShardChange,
-    ShardReply, ShareExtents, UnlinkFile,
+    JobProgress, KeepOld, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, ReleaseAction,
+    ReleaseDentry, RenameDentry, Replace, ReportTrees, ReserveName, ScrapTransient, SetLocks,
+    SetPolicy, SetXattr, SettleDirectory, ShardChange, ShardReply, ShareExtents, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -20,7 +21,7 @@ use eggs_proto::{
 use expect_test::expect_file;
 
 use crate::invariants::check;
-use crate::testing::{Bench, NEW, ROOT, T1, T2, directory_id, name};
+use crate::testing::{Bench, NEW, ROOT, T1, T2, directory_id, name, place, replace, terms};
 use crate::{LeaderDecision, ShardCommand};
 
 const SHARD: ShardId = ShardId(0);
@@ -39,6 +40,7 @@ fn everything() -> Bench {
     let mut bench = Bench::new();
     bench.allow_dangling_directories();
     files(&mut bench);
+    versions(&mut bench);
     directories(&mut bench);
     locks(&mut bench);
     let repair = ShardChange::Repair(RECOUNT);
@@ -56,6 +58,8 @@ fn files(bench: &mut Bench) {
         cookie,
         offset: 0,
         from: big,
+        version: big,
+        from_cookie: None,
         start: 0,
         end: 4096,
     });
@@ -136,6 +140,33 @@ fn files(bench: &mut Bench) {
         name: name("reserved"),
     };
     bench.change(reserve).unwrap();
+}
+
+fn versions(bench: &mut Bench) {
+    let file = bench.create_file("edited");
+    let away = EntryName {
+        dir: directory_id(ShardId(9), 1),
+        name: name("moved"),
+    };
+    for (place, keep) in [
+        (place("edited"), KeepOld::Always),
+        (place("edited"), KeepOld::Sometimes),
+        (away, KeepOld::Always),
+    ] {
+        let content = bench.inline_content(b"version");
+        bench.commit(file, replace(content, place, keep)).unwrap();
+    }
+    let draft = bench.inline_content(b"draft");
+    bench
+        .save(&draft, terms(place("edited"), Some(file)))
+        .unwrap();
+    let lock = SetLocks {
+        file,
+        client: 1,
+        continues: false,
+        locks: vec![LockRange::whole(LockSpace::Record, LockKind::Exclusive)],
+    };
+    bench.change(lock).unwrap();
 }
 
 fn directories(bench: &mut Bench) {

@@ -6,30 +6,11 @@
 //! directories.
 
 use eggs_machine::{Fault, StoreRead};
+use eggs_proto::shard::{HeldInode, InodeHolder};
 use eggs_proto::{Cookie, InodeId, Ownership, ShardId};
 
 use crate::records::{FileLifecycle, FileRecord, InodeRecord};
 use crate::state::StateReader;
-
-/// What holds an inode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InodeHolder {
-    /// This directory holds the file, or is the inode itself.
-    Directory(InodeId),
-    /// The client that knows the cookie is writing the file.
-    Writer,
-    /// This shard does not know, or has no such inode.
-    Unknown,
-}
-
-/// The holder and owner of an inode.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HeldInode {
-    /// What holds it.
-    pub holder: InodeHolder,
-    /// Its owner, group and mode; `None` if this shard has no such inode.
-    pub ownership: Option<Ownership>,
-}
 
 /// Finds out what holds an inode of this shard. The cookie is that of a client that writes the
 /// file.

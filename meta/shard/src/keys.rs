@@ -22,6 +22,7 @@
 //! | references | file, reference | [`ReferenceRecord`](crate::records::ReferenceRecord) |
 //! | references_dirty | file of another shard, reference | the same, to be reported |
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
+//! | drafts | directory or file | [`DraftList`](crate::state::DraftList) |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
 //! Names contain no zero byte, so the zero after the name keeps the snapshots of a name together.
@@ -64,6 +65,8 @@ pub const REFERENCES: Table = Table(30);
 pub const REFERENCES_DIRTY: Table = Table(31);
 /// Advisory locks.
 pub const LOCKS: Table = Table(32);
+/// Index of drafts by their directory, and by the file that they replace.
+pub const DRAFTS: Table = Table(33);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -89,6 +92,7 @@ pub const TABLES: &[TableSpec] = &[
     spec(REFERENCES, "references"),
     spec(REFERENCES_DIRTY, "references_dirty"),
     spec(LOCKS, "locks"),
+    spec(DRAFTS, "drafts"),
     #[cfg(feature = "next-level")]
     spec(NEXT_LEVEL, "next_level"),
 ];

@@ -20,11 +20,12 @@
 //! recomputation gives. [`invariants::check`] recomputes them.
 
 mod command;
+pub mod drafts;
 mod finish;
 mod holder;
 pub mod invariants;
 pub mod keys;
-pub mod leases;
+pub mod leader;
 mod machine;
 mod operation;
 mod ops;
@@ -44,14 +45,15 @@ pub use command::{
     CheckedProof, ChosenServices, FirstServices, HealingServices, LeaderDecision, ProofVerdict,
     ReplacementServices, ShardCommand,
 };
+pub use drafts::{DraftSubject, draft_owners, draft_terms};
 pub use finish::finish;
-pub use holder::{HeldInode, InodeHolder, inode_holder};
+pub use holder::inode_holder;
 pub use keys::TABLES;
 pub use machine::ShardMachine;
 pub use operation::growth;
 pub use placement::share::{DiskWatch, Share, Shares};
 pub use prepare::{PrepareContext, prepare};
-pub use query::{QueryContext, is_free, query};
+pub use query::{QueryContext, query};
 pub use quota::quota_charge;
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardQuery as Q, ShardReply};
-use eggs_proto::{BlockServiceId, FeatureLevel, InodeId, Name, Refusal, ServiceKey, ShardId, Time};
+use eggs_proto::{BlockServiceId, FeatureLevel, Refusal, ServiceKey, ShardId, Time};
 
 use crate::queries;
 use crate::result::{OpReply, split};
@@ -30,17 +30,6 @@ pub fn query(
     split(answer(StateReader::new(shard, store), context, query))
 }
 
-/// Returns true if a name has no inode, no reservation and no lock.
-pub fn is_free(
-    shard: ShardId,
-    store: &dyn StoreRead,
-    dir: InodeId,
-    name: &Name,
-) -> Result<bool, Fault> {
-    let known = StateReader::new(shard, store).dentry(dir, name)?;
-    Ok(known.is_none())
-}
-
 fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpReply {
     match query {
         Q::Lookup { dir, name } => queries::lookup::answer(read, *dir, name),
@@ -52,12 +41,14 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
             offset,
             limit,
             cookie,
+            version,
         } => {
             let right = queries::extents::ReadRight {
                 origin: context.origin,
                 cookie: *cookie,
+                now: context.now,
             };
-            queries::extents::answer(read, *file, *offset, *limit, right)
+            queries::extents::answer(read, (*file, *version), *offset, *limit, right)
         }
         Q::Directory { dir } => queries::directory::answer(read, *dir, FeatureLevel::FIRST),
         Q::DirectoryAtLevel { dir, level } => queries::directory::answer(read, *dir, *level),
@@ -86,6 +77,11 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
         Q::Audit { after, limit } => queries::audit::answer(read, after.as_ref(), *limit),
         Q::AuditTrees { after, limit } => queries::audit_trees::answer(read, *after, *limit),
         Q::Tree { dir } => queries::tree::answer(read, *dir),
+        Q::TestLock {
+            file,
+            client,
+            wanted,
+        } => queries::test_lock::answer(read, (*file, *client), *wanted, context.now),
         Q::Usage => queries::usage::answer(read, context.now),
     }
 }

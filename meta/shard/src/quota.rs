@@ -2,15 +2,17 @@
 //! above the directory.
 //!
 //! Files count when they become visible. A file that is being written has no certain directory yet,
-//! so its extents are not charged.
+//! so its extents are not charged. A draft is checked whenever it is saved, because its end cannot
+//! be refused.
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{
-    AddName, CreateFile, CreateSymlink, LastContent, Publish, PublishTarget, Replace,
-    ShardChange as C, UndeleteFile,
+    AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, DraftTerms, LastContent,
+    Publish, PublishTarget, Replace, ShardChange as C, UndeleteFile,
 };
 use eggs_proto::{InodeId, Name, QuotaCharge, ShardId};
 
+use crate::records::InodeRecord;
 use crate::state::{StateReader, bytes_of};
 
 /// Returns what a client's change adds to a directory; `None` if it adds nothing.
@@ -40,11 +42,7 @@ pub fn quota_charge(
             target,
             ..
         }) => {
-            let inline = match content {
-                LastContent::Inline(bytes) => bytes.len() as u128,
-                LastContent::Proofs(_) => 0,
-            };
-            let bytes = inline + read.charged_bytes(*file)?;
+            let bytes = read.completed_bytes(*file, content)?;
             match target {
                 PublishTarget::Name { dir, name, replace } => {
                     (*dir, bytes, read.replaced(*dir, name, *replace)?)
@@ -52,9 +50,15 @@ pub fn quota_charge(
                 PublishTarget::Version { dir, name, .. } => {
                     (*dir, bytes, read.replaced(*dir, name, Replace::Files)?)
                 }
-                // The empty file exists already.
-                PublishTarget::Content { dir, .. } => (*dir, bytes, Some(0)),
             }
+        }
+        C::Commit(commit) => match read.committed(commit)? {
+            Some(change) => change,
+            None => return Ok(None),
+        },
+        C::SaveDraft(save) => {
+            let bytes = read.completed_bytes(save.content.file, &save.content.last)?;
+            read.drafted(&save.terms, bytes)?
         }
         C::Symlink(CreateSymlink { dir, .. }) => (*dir, 0, None),
         C::AddName(AddName { dir, file, .. }) => (*dir, read.charged_bytes(*file)?, None),
@@ -114,7 +118,11 @@ pub fn quota_charge(
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
-        | C::LockName(_)
+        | C::SetLocks(_)
+        | C::RenewDraft(_)
+        | C::EndDraft(_)
+        | C::WatchFiles(_)
+        | C::SettleAbandoned(_)
         | C::SettleReferences(_) => return Ok(None),
     };
     let charge = QuotaCharge {
@@ -124,7 +132,48 @@ pub fn quota_charge(
     Ok((!charge.is_empty()).then_some((dir, charge)))
 }
 
+/// A directory, the bytes of a file in it, and those of the file that it replaces.
+type SizeChange = (InodeId, u128, Option<u128>);
+
 impl StateReader<'_> {
+    /// What a commit changes; `None` if no directory of this shard counts the file.
+    fn committed(self, commit: &CommitContent) -> Result<Option<SizeChange>, Fault> {
+        let Some(InodeRecord::File(file)) = self.inode(commit.file)? else {
+            return Ok(None);
+        };
+        let before = file.content_bytes();
+        let after = match &commit.change {
+            ContentChange::Append(bytes) => before + bytes.len() as u128,
+            ContentChange::Extend { start, content, .. } => {
+                u128::from(*start) + self.completed_bytes(content.file, &content.last)?
+            }
+            ContentChange::Replace { content, .. } => {
+                self.completed_bytes(content.file, &content.last)?
+            }
+        };
+        match file.draft() {
+            Some(terms) => self.drafted(terms, after).map(Some),
+            None => Ok(file
+                .charged_directory()
+                .map(|dir| (dir, after, Some(before)))),
+        }
+    }
+
+    /// What showing a draft of this size would change.
+    fn drafted(self, terms: &DraftTerms, bytes: u128) -> Result<SizeChange, Fault> {
+        let replaced = terms.replaces.map(|file| self.charged_bytes(file));
+        Ok((terms.place.dir, bytes, replaced.transpose()?))
+    }
+
+    /// The bytes of a transient file with its last content.
+    fn completed_bytes(self, file: InodeId, last: &LastContent) -> Result<u128, Fault> {
+        let inline = match last {
+            LastContent::Inline(bytes) => bytes.len() as u128,
+            LastContent::Proofs(_) => 0,
+        };
+        Ok(inline + self.charged_bytes(file)?)
+    }
+
     /// The bytes of the file that a new one replaces; `None` if it replaces none.
     fn replaced(self, dir: InodeId, name: &Name, replace: Replace) -> Result<Option<u128>, Fault> {
         match replace {
@@ -176,6 +225,37 @@ mod tests {
             assert_eq!(dir, ROOT);
             (charge.bytes, charge.files)
         })
+    }
+
+    #[test]
+    fn commits_are_charged_their_growth_and_drafts_what_showing_them_adds() {
+        use crate::testing::{commit, place, replace, terms};
+        use eggs_proto::shard::{DraftAccess, DraftFate, KeepOld, SaveDraft};
+
+        let mut bench = Bench::new();
+        let file = bench.create_file("a");
+        let append = |file| commit(file, ContentChange::Append(vec![1; 2]));
+        assert_eq!(charge(&bench, &append(file).into()), Some((2, 0)));
+        let content = bench.inline_content(&[1; 10]);
+        let change = replace(content.clone(), place("a"), KeepOld::Always);
+        assert_eq!(charge(&bench, &commit(file, change).into()), Some((3, 0)));
+        let save = |replaces| SaveDraft {
+            file: content.file,
+            cookie: content.cookie,
+            content: content.clone(),
+            attributes: NEW,
+            ctime: None,
+            terms: terms(place("b"), replaces),
+        };
+        assert_eq!(charge(&bench, &save(None).into()), Some((10, 1)));
+        assert_eq!(charge(&bench, &save(Some(file)).into()), Some((3, 0)));
+        bench.change(save(Some(file))).unwrap();
+        let mut more = append(content.file);
+        more.draft = Some(DraftAccess {
+            cookie: content.cookie,
+            at_deadline: DraftFate::Show,
+        });
+        assert_eq!(charge(&bench, &more.into()), Some((5, 0)));
     }
 
     #[test]

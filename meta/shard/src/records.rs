@@ -1,20 +1,24 @@
 //! Records: the values that a shard stores under its [`keys`](crate::keys).
 
-use eggs_proto::shard::{LockHolder, LockKind};
+use eggs_proto::shard::{DraftTerms, LockRange};
 use eggs_proto::{
     AttributeChange, Attributes, BlockFacts, BlockId, Cookie, Extent, FileTime, InodeId,
-    InvalidArgument, MODE_MASK, Name, NameHash, NewAttributes, NewTime, Policy, ReferenceId,
-    Refusal, SPECIAL_MASK, SpecialKind, Time, TransactionId,
+    InvalidArgument, MODE_MASK, Name, NewAttributes, NewTime, Policy, ReferenceId, Refusal,
+    SPECIAL_MASK, SpecialKind, Time, TransactionId,
 };
 use serde::{Deserialize, Serialize};
 
 use eggs_machine::Stored;
 
 mod cached_attributes;
+mod holders;
+mod lineage;
 
 pub use cached_attributes::CacheOwner;
 pub(crate) use cached_attributes::CachedAttributes;
 use cached_attributes::{CachedForm, CommonForm};
+pub use holders::{FileHolders, LocalHolder};
+pub use lineage::FileLineage;
 
 /// The largest file whose content is stored in its inode record, in bytes. A file of this size
 /// doubles the I/O of reading or changing attributes.
@@ -50,6 +54,11 @@ pub struct FileRecord {
     pub(crate) lifecycle: FileLifecycle,
     /// The dentry that caches the attributes of this file, if one does.
     pub(crate) cache_owner: Option<CacheOwner>,
+    /// `None` unless the content was replaced, or is the replaced content of another file.
+    pub(crate) lineage: Option<FileLineage>,
+    /// The directories that count the file. Writing the record keeps the stored ones, and a new
+    /// inode has none. Only `state::holders` changes them.
+    pub(crate) holders: FileHolders,
 }
 
 /// The content of a file or symlink.
@@ -64,8 +73,8 @@ pub enum FileContent {
     },
     /// The target of a symlink.
     Target(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// All bytes of a small file that was created and linked in one step (ADR 40). This saves a
-    /// row. Queries show the content as one extent.
+    /// All bytes of a small file (ADR 40). This saves a row. Queries show the content as one
+    /// extent.
     Whole(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
@@ -74,7 +83,7 @@ pub enum FileContent {
 pub enum FileLifecycle {
     /// A client writes the file, or the file waits for its destruction.
     Transient(TransientState),
-    /// The file has a name and is immutable.
+    /// The file has a name.
     Linked {
         /// The number of dentries and owned snapshots on this shard that own the file. It is 0 if
         /// the owner is on another shard. It exceeds `links` by one between two steps of a rename
@@ -84,8 +93,8 @@ pub enum FileLifecycle {
         /// snapshot owns the file.
         links: u32,
     },
-    /// The file has names in several directories and is immutable. It expires when all dentries and
-    /// snapshots that own it are gone.
+    /// The file has names in several directories. It expires when all dentries and snapshots that
+    /// own it are gone.
     CrossLinked {
         /// The number of dentries and snapshots on this shard that own the file.
         owners: u32,
@@ -132,6 +141,9 @@ pub struct TransientState {
     pub(crate) pending_extents: u32,
     /// The name that this file has reserved.
     pub(crate) reserves: Option<ReservedName>,
+    /// Set if the file is a draft. A draft without a cookie is *abandoned*: it has no owner, and
+    /// waits until the CDC makes it an old version in a directory of another shard.
+    pub(crate) draft: Option<Box<DraftTerms>>,
 }
 
 /// A directory.
@@ -376,30 +388,31 @@ pub struct ReferenceRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct XattrRecord(#[serde(with = "serde_bytes")] pub(crate) Vec<u8>);
 
-/// The advisory locks of all names with one remainder of their hash.
+/// The advisory locks of all files with one remainder of their number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockBucket(pub(crate) Vec<NameLock>);
+pub struct LockBucket(pub(crate) Vec<ClientLocks>);
 
-/// An advisory lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NameLock {
-    pub(crate) dir: InodeId,
-    /// Two names with the same hash share their locks.
-    pub(crate) hash: NameHash,
-    pub(crate) holder: LockHolder,
-    pub(crate) kind: LockKind,
-    /// From this time on, other clients may take the lock.
+/// The advisory locks that one client has of one file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClientLocks {
+    pub(crate) file: InodeId,
+    pub(crate) client: u64,
+    /// From this time on, other clients may take the locks.
     pub(crate) deadline: Time,
+    pub(crate) ranges: Vec<LockRange>,
 }
 
 impl Stored for LockBucket {
     const WHAT: &'static str = "locks";
+    const VERSION: u8 = 2;
 }
 impl Stored for InodeRecord {
     const WHAT: &'static str = "inodes";
+    const VERSION: u8 = 2;
 }
 impl Stored for DentryRecord {
     const WHAT: &'static str = "dentries";
+    const VERSION: u8 = 2;
 }
 impl Stored for SnapshotRecord {
     const WHAT: &'static str = "snapshots";
@@ -484,6 +497,7 @@ impl CommonAttributes {
             size,
             physical_bytes,
             links,
+            version,
         } = size_and_links;
         Attributes {
             inode,
@@ -497,6 +511,7 @@ impl CommonAttributes {
             ctime: self.ctime,
             atime: self.atime,
             created: self.created,
+            version: version.unwrap_or(inode),
         }
     }
 }
@@ -507,6 +522,8 @@ pub(crate) struct SizeAndLinks {
     pub(crate) size: u64,
     pub(crate) physical_bytes: u64,
     pub(crate) links: u32,
+    /// `None` for the first content.
+    pub(crate) version: Option<InodeId>,
 }
 
 /// Parses the device number of a special file, which is stored like the target of a symlink.
@@ -535,12 +552,13 @@ impl InodeRecord {
     /// The reply to `stat`.
     pub(crate) fn attributes(&self, inode: InodeId) -> Attributes {
         match self {
-            Self::File(file) => file.attributes.shown(inode, file.size_and_links()),
+            Self::File(file) => file.shown(inode),
             Self::Directory(directory) => {
                 let size_and_links = SizeAndLinks {
                     size: directory.entries,
                     physical_bytes: 0,
                     links: 1,
+                    version: None,
                 };
                 directory.attributes.shown(inode, size_and_links)
             }
@@ -581,6 +599,7 @@ impl FileRecord {
             size: self.size(),
             physical_bytes: self.physical_bytes(),
             links: self.links(),
+            version: self.lineage.and_then(|lineage| lineage.version),
         }
     }
 
@@ -602,14 +621,36 @@ impl FileRecord {
         }
     }
 
-    /// Turns a linked file into an expired transient file that no client may change.
-    pub(crate) fn expire(&mut self, now: Time, note: String) {
+    /// The terms of a draft, abandoned or not.
+    pub(crate) fn draft(&self) -> Option<&DraftTerms> {
+        match &self.lifecycle {
+            FileLifecycle::Transient(transient) => transient.draft.as_deref(),
+            FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => None,
+        }
+    }
+
+    /// The secret of a transient file that a client may change.
+    pub(crate) const fn cookie(&self) -> Option<Cookie> {
+        match &self.lifecycle {
+            FileLifecycle::Transient(transient) => transient.cookie,
+            FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => None,
+        }
+    }
+
+    /// The reply to `stat`.
+    pub(crate) fn shown(&self, id: InodeId) -> Attributes {
+        self.attributes.shown(id, self.size_and_links())
+    }
+
+    /// Turns the file into a transient one that no client may change.
+    pub(crate) fn expire(&mut self, deadline: Time, note: String) {
         self.lifecycle = FileLifecycle::Transient(TransientState {
-            deadline: now,
+            deadline,
             cookie: None,
             note,
             pending_extents: 0,
             reserves: None,
+            draft: None,
         });
     }
 }

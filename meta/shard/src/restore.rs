@@ -4,7 +4,8 @@
 //! inode and block numbers that it may have used since.
 //!
 //! Reported totals of directory trees may be lost or newer than the backup. So each directory
-//! reports its total again.
+//! and each watched file reports again, and each directory asks again for its files on other
+//! shards.
 
 use std::ops::ControlFlow;
 
@@ -14,8 +15,8 @@ use eggs_machine::{
 use eggs_proto::{InodeId, Time};
 
 use crate::keys;
-use crate::records::ShardCounters;
-use crate::state::TreeDirty;
+use crate::records::{InodeRecord, ShardCounters};
+use crate::state::{TreeChild, TreeDirty, has_reports};
 
 /// The gap left in the numbers of inodes and blocks. No shard uses as many between two backups.
 const JUMP: u64 = 1 << 32;
@@ -71,14 +72,23 @@ pub(crate) fn take(now: Time, row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Res
         put(table, key, &to_bytes(&counters));
         return Ok(());
     }
-    if table == keys::TREE_DIRTY {
+    if table == keys::TREE_DIRTY || table == keys::TREE_WANTED {
         put(table, key, &to_bytes(&TreeDirty(now)));
         return Ok(());
     }
     if table == keys::INODES {
-        let inode = keys::parse_inode(key)?;
-        if inode.is_directory() && inode != InodeId::ROOT {
+        let reports = match from_bytes(value)? {
+            InodeRecord::Directory(_) => keys::parse_inode(key)? != InodeId::ROOT,
+            InodeRecord::File(file) => !file.holders.watchers.is_empty(),
+        };
+        if reports {
             put(keys::TREE_DIRTY, key, &to_bytes(&TreeDirty(now)));
+        }
+    }
+    if table == keys::TREE_CHILDREN {
+        let (_, child) = keys::parse_tree_child(key)?;
+        if has_reports(child) && from_bytes::<TreeChild>(value)?.stands() {
+            put(keys::TREE_WANTED, key, &to_bytes(&TreeDirty(now)));
         }
     }
     put(table, key, value);

@@ -1,6 +1,8 @@
 //! A test bench for one shard. Commands go through [`apply_entry`] as in production. After each
 //! one, the bench checks the whole state.
 
+mod content;
+
 use eggs_machine::{
     Command, CommandHeader, Entry, MemoryStore, Store as _, StoreRead as _, apply_entry,
     from_bytes, to_bytes,
@@ -24,6 +26,7 @@ use crate::invariants::check;
 use crate::keys;
 use crate::records::{FileRecord, InodeRecord};
 use crate::{PrepareContext, QueryContext, ShardCommand, ShardMachine, finish, prepare, query};
+pub(crate) use content::{commit, place, replace, terms};
 
 pub(crate) const ROOT: InodeId = InodeId::ROOT;
 pub(crate) const T1: TransactionId = TransactionId(1);
@@ -301,6 +304,7 @@ impl Bench {
             offset: 0,
             limit: 1000,
             cookie: None,
+            version: None,
         };
         match self.query_as(PeerRole::Server, &query) {
             Ok(ShardReply::Extents { extents, .. }) => extents,

@@ -8,6 +8,9 @@
 //! of a report shows whether it is late or repeated. A parent refuses a report while the directory
 //! is being moved. The report then stays pending.
 //!
+//! A file reports in the same way to the directories of other shards that watch it. A directory
+//! begins to watch in the first round after it got the file (`WatchFiles`).
+//!
 //! The same rounds report names of files on other shards, for their numbers of links
 //! (`ReportReferences`).
 
@@ -19,12 +22,12 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, StoreRead, from_bytes};
 use eggs_proto::shard::ReferenceReport;
-use eggs_proto::tree::TreeReport;
+use eggs_proto::tree::{FileWatch, TreeReport};
 use eggs_proto::{InodeId, ShardId, Time};
 
 use crate::keys;
 use crate::records::{InodeRecord, ReferenceRecord};
-use crate::state::{KeyRange, StateReader, TreeDirty, visit};
+use crate::state::{KeyRange, StateReader, TreeDirty, totals_of_file, visit};
 
 pub use round::{ROUND_MAX, ReportRound, RoundAction, RoundEvent, RoundResult};
 pub use schedule::{GATHER, GATHER_QUOTA, ReportSchedule};
@@ -32,13 +35,12 @@ pub use schedule::{GATHER, GATHER_QUOTA, ReportSchedule};
 /// Pending work.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TreeWork {
-    /// Totals to report to parent directories.
+    /// Totals to report to parent directories. A file has one report for each of its watchers.
     pub reports: Vec<TreeReport>,
-    /// Removed directories. They are settled without a report.
+    /// Removed directories, and files without watchers. They are settled without a report.
     pub gone: Vec<(InodeId, Time)>,
-    /// Pairs of a directory of this shard and a file in it that is on another shard. The leader
-    /// asks that shard for the size of the file, and reports it to this shard.
-    pub wanted: Vec<(InodeId, InodeId)>,
+    /// Files of other shards that directories of this shard have to watch.
+    pub wanted: Vec<FileWatch>,
     /// References whose names were removed or restored, for the shards of their files.
     pub references: Vec<ReferenceReport>,
     /// Set if there is more work than fits.
@@ -73,26 +75,42 @@ pub fn pending(shard: ShardId, store: &dyn StoreRead, limit: usize) -> Result<Tr
             Ok(ControlFlow::Continue(()))
         },
     )?;
-    for (dir, version) in dirty {
-        match read.inode(dir)? {
-            Some(InodeRecord::Directory(directory)) => work.reports.push(TreeReport {
-                parent: directory.parent,
-                child: dir,
-                version,
-                totals: read.tree(dir)?.total(),
-            }),
-            Some(InodeRecord::File(_)) | None => work.gone.push((dir, version)),
+    for (child, version) in dirty {
+        // All reports of a file belong to one round, so the last file may exceed the limit.
+        if work.reports.len() >= limit {
+            work.more = true;
+            break;
+        }
+        let report = |parent, totals| TreeReport {
+            parent,
+            child,
+            version,
+            totals,
+        };
+        match &read.inode(child)? {
+            Some(InodeRecord::Directory(directory)) => {
+                let totals = read.tree(child)?.total();
+                work.reports.push(report(directory.parent, totals));
+            }
+            Some(record @ InodeRecord::File(file)) if !file.holders.watchers.is_empty() => {
+                let watchers = file.holders.watchers.iter();
+                let reports = watchers.map(|dir| report(*dir, totals_of_file(record)));
+                work.reports.extend(reports);
+            }
+            Some(InodeRecord::File(_)) | None => work.gone.push((child, version)),
         }
     }
     visit(
         store,
         &KeyRange::from(keys::TREE_WANTED, Vec::new()),
-        |key, _| {
+        |key, value| {
             if work.wanted.len() == limit {
                 work.more = true;
                 return Ok::<_, Fault>(ControlFlow::Break(()));
             }
-            work.wanted.push(keys::parse_tree_child(key)?);
+            let (dir, file) = keys::parse_tree_child(key)?;
+            let TreeDirty(version) = from_bytes(value)?;
+            work.wanted.push(FileWatch { dir, file, version });
             Ok(ControlFlow::Continue(()))
         },
     )?;

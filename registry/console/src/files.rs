@@ -169,8 +169,12 @@ async fn newest_versions(
                 continue;
             }
             match newest.last_mut() {
-                // Versions of one name are adjacent, the newest last.
-                Some(older) if older.key.name == version.key.name => *older = version,
+                // Versions of one name are adjacent.
+                Some(other) if other.key.name == version.key.name => {
+                    if version.removed >= other.removed {
+                        *other = version;
+                    }
+                }
                 Some(_) | None => newest.push(version),
             }
         }

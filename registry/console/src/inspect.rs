@@ -191,7 +191,7 @@ async fn versions(client: &Client, path: &[u8]) -> Result<Vec<VersionJson>, Clie
     };
     let current = found.current.iter().map(|dentry| ListedVersion {
         inode: dentry.inode,
-        created: dentry.created,
+        created: found.current_since().unwrap_or(dentry.created),
         removed: None,
         restorable: false,
     });

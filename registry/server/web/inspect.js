@@ -80,7 +80,7 @@ function versions(path, all, done) {
       done();
     });
     const state = version.removed_ms === null ? "current" : version.restorable ? restore : "gone";
-    const removed = version.removed_ms === null ? "–" : moment(version.removed_ms);
+    const removed = version.removed_ms === null ? "–" : version.removed_ms === version.created_ms ? "never shown" : moment(version.removed_ms);
     return [moment(version.created_ms), removed, version.size === null ? "–" : bytes(version.size), state];
   };
   return table("Versions", ["Created", "Replaced or deleted", "Size", ""], all.map(row));

@@ -5,6 +5,7 @@ import { limit } from "./words.js";
 
 const DAY_MS = 24 * 3600000;
 const UNITS = { M: 2 ** 20, K: 2 ** 10, "": 1 };
+const EDITS = { Off: "only replacing", Append: "appending and replacing", On: "in any way" };
 
 // The name and the value of a policy.
 export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit }) {
@@ -13,7 +14,7 @@ export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit })
   if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${limit(row.extent_bytes_max)}`).join(", ")];
   if (Class) return ["Disks", `flash up to ${limit(Class.flash_bytes_max)}, then hard disks`];
   if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${span(Age.hdd_after_ms)}`];
-  if (Edit) return ["Changing files", Edit.allowed ? "makes new versions" : "only on mounts with --edit"];
+  if (Edit) return ["Changing files", EDITS[Edit]];
   if (Stripe) return ["Stripe", limit(Stripe.stripe_bytes)];
   return ["In the metadata", `files up to ${limit(Inline.inline_bytes_max)}`];
 }
@@ -38,6 +39,7 @@ function readRow(text) {
   return { extent_bytes_max: size * UNITS[unit], scheme: { data: +data, parity: +parity } };
 }
 
+// A field without a key is the whole policy.
 const FIELDS = {
   Snapshot: [amount("keep_ms", "days", DAY_MS, "forever"), amount("keep_versions", "versions", 1, "all")],
   Extent: [{ key: "rows", words: "size=data+parity", attributes: {}, show: (rows) => rows.map(showRow).join(), read: (text) => text.split(",").map(readRow) }],
@@ -45,7 +47,7 @@ const FIELDS = {
   Stripe: [amount("stripe_bytes", "KiB", UNITS.K)],
   Inline: [amount("inline_bytes_max", "KiB at most", UNITS.K)],
   Age: [amount("hdd_after_ms", "days until they move", DAY_MS, "never")],
-  Edit: [{ key: "allowed", words: "on or off", attributes: { pattern: "on|off", required: "" }, show: (allowed) => (allowed ? "on" : "off"), read: (text) => text === "on" }],
+  Edit: [{ words: "off, append or on", attributes: { pattern: "off|append|on", required: "" }, show: (value) => value.toLowerCase(), read: (text) => text[0].toUpperCase() + text.slice(1) }],
 };
 
 // A form that begins with the current values. `policy()` returns the chosen kind, or throws.
@@ -55,13 +57,13 @@ export function policyEditor(current) {
   const editor = { form: element("span", {}, choice, " ", fields) };
   const show = () => {
     const [[kind, values]] = Object.entries(current[choice.selectedIndex]);
-    const inputs = FIELDS[kind].map((field) => [field, element("input", { ...field.attributes, value: field.show(values[field.key]) })]);
+    const inputs = FIELDS[kind].map((field) => [field, element("input", { ...field.attributes, value: field.show(field.key ? values[field.key] : values) })]);
     fields.replaceChildren(...inputs.map(([field, input]) => element("label", {}, input, ` ${field.words} `)));
     const read = ([field, input]) => {
       if (!input.checkValidity()) throw new Error(input.validationMessage);
       return [field.key, field.read(input.value)];
     };
-    editor.policy = () => ({ [kind]: Object.fromEntries(inputs.map(read)) });
+    editor.policy = () => ({ [kind]: FIELDS[kind][0].key ? Object.fromEntries(inputs.map(read)) : read(inputs[0])[1] });
   };
   choice.addEventListener("change", show);
   show();

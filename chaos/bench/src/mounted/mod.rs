@@ -3,7 +3,6 @@
 //! With a baseline, the benchmark alternates between two builds, so that other load on the machine
 //! affects both.
 
-mod behind;
 mod clients;
 mod task;
 mod tree;
@@ -19,7 +18,6 @@ pub use clients::ClientProcess;
 
 use crate::outcome::RoundOutcome;
 use crate::report::BenchReport;
-use behind::WriteBehindMount;
 use task::{MountTask, TaskContext};
 
 #[derive(Clone, Debug, clap::Args)]
@@ -44,7 +42,6 @@ pub struct MountPlan {
 /// One build with its cluster, and its results by task name.
 struct MeasuredBuild {
     name: &'static str,
-    behind: Option<WriteBehindMount>,
     cluster: TestCluster,
     outcomes: Vec<(&'static str, RoundOutcome)>,
 }
@@ -55,7 +52,6 @@ impl MeasuredBuild {
         cluster.wait_healthy()?;
         Ok(Self {
             name,
-            behind: WriteBehindMount::start(&cluster)?,
             cluster,
             outcomes: Vec::new(),
         })
@@ -66,16 +62,6 @@ impl MeasuredBuild {
         outcomes
             .find(|(name, _)| *name == what)
             .map(|(_, outcome)| outcome)
-    }
-
-    /// Reports how much faster the same work is with `--write-behind`.
-    fn tell_write_behind(&self, report: &mut BenchReport) {
-        for (what, behind) in task::WRITE_BEHIND {
-            if let (Some(usual), Some(behind)) = (self.outcome(what), self.outcome(behind)) {
-                let faster = behind.rate() / usual.rate();
-                report.add(&format!("{what}: with --write-behind"), faster, "times");
-            }
-        }
     }
 
     fn add(&mut self, what: &'static str, outcome: RoundOutcome) {
@@ -110,7 +96,6 @@ pub fn measure(
             for build in &mut builds {
                 let context = TaskContext {
                     cluster: &build.cluster,
-                    behind: build.behind.as_ref(),
                     archive: &archive,
                     runtime,
                     clients: plan.clients,
@@ -132,7 +117,6 @@ pub fn measure(
         for (what, outcome) in &build.outcomes {
             outcome.tell_mount(what, report);
         }
-        build.tell_write_behind(report);
     }
     if let [this, baseline] = &builds[..] {
         report.under("this build to baseline");

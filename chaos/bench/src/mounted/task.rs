@@ -7,16 +7,12 @@ use anyhow::{Context, Result};
 use eggs_harness::TestCluster;
 use tokio::runtime::Runtime;
 
-use super::behind::WriteBehindMount;
 use super::clients::create_files;
 use super::tree::SourceArchive;
 use crate::outcome::{LateTables, RoundOutcome, UsageMeter};
 
-/// Work that both mounts do, and its name on the one with `--write-behind`.
-pub const WRITE_BEHIND: [(&str, &str); 2] = [
-    ("tar x, files", "tar x with --write-behind, files"),
-    ("rm -r, files", "rm -r with --write-behind, files"),
-];
+/// Lines that are appended to a log, and steps of a counter.
+const STEPS: usize = 500;
 
 /// Tasks that are measured separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -31,12 +27,15 @@ pub enum MountTask {
     GitStatus,
     /// The first import of numpy from the mount.
     ImportNumpy,
+    /// `echo >>` adds lines to a log.
+    Append,
+    /// A shell counts in a file under `flock`.
+    LockedCounter,
 }
 
 /// Where a task runs.
 pub struct TaskContext<'a> {
     pub cluster: &'a TestCluster,
-    pub behind: Option<&'a WriteBehindMount>,
     pub archive: &'a SourceArchive,
     pub runtime: &'a Runtime,
     pub clients: usize,
@@ -65,6 +64,8 @@ impl TaskContext<'_> {
             MountTask::Tree => self.tree(),
             MountTask::GitStatus => self.git_status(),
             MountTask::ImportNumpy => self.import_numpy(),
+            MountTask::Append => self.append(),
+            MountTask::LockedCounter => self.locked_counter(),
         }
     }
 
@@ -86,24 +87,33 @@ impl TaskContext<'_> {
         let files = self.archive.files;
         let unpack = format!("mkdir {name} && tar xf {tar} -C {name}");
         let remove = format!("rm -r {name}");
-        let [(tar_x, tar_x_behind), (rm_r, rm_r_behind)] = WRITE_BEHIND;
-        let mut outcomes = vec![
-            (tar_x, self.shell(&unpack, files)?),
-            (
-                "find -ls, files",
-                self.shell(&format!("find {name} -ls"), files)?,
-            ),
-            (rm_r, self.shell(&remove, files)?),
-        ];
-        if let Some(behind) = self.behind {
-            let there = format!("cd {} &&", behind.point.display());
-            // The time to store the last files counts.
-            let unpack = format!("{there} {unpack} && sync .");
-            outcomes.push((tar_x_behind, self.shell(&unpack, files)?));
-            let remove = format!("{there} {remove}");
-            outcomes.push((rm_r_behind, self.shell(&remove, files)?));
-        }
-        Ok(outcomes)
+        let find = format!("find {name} -ls");
+        Ok(vec![
+            ("tar x, files", self.shell(&unpack, files)?),
+            ("find -ls, files", self.shell(&find, files)?),
+            ("rm -r, files", self.shell(&remove, files)?),
+        ])
+    }
+
+    fn append(&self) -> Result<TaskOutcomes> {
+        let log = format!("log-{}", self.round);
+        let line = format!(
+            "for n in $(seq {STEPS}); do printf '%99d\\n' $n >>{log}; done; \
+             test $(wc -l <{log}) = {STEPS}"
+        );
+        Ok(vec![("appends of 100 bytes", self.shell(&line, STEPS)?)])
+    }
+
+    fn locked_counter(&self) -> Result<TaskOutcomes> {
+        let line = format!(
+            "echo 0 >counter; for _ in $(seq {STEPS}); do \
+             {{ flock 9; read -r n <counter; echo $((n + 1)) >counter; }} 9>>counter.lock; done; \
+             test $(cat counter) = {STEPS}"
+        );
+        Ok(vec![(
+            "steps of a locked counter",
+            self.shell(&line, STEPS)?,
+        )])
     }
 
     fn git_status(&self) -> Result<TaskOutcomes> {

@@ -12,6 +12,8 @@ const PYTHON: &str = "/usr/bin/python3 -B";
 fn common_tools_work_as_documented() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     cluster.wait_healthy()?;
+    cluster.operate("mkdir /append /on")?;
+    cluster.operate("policy set /on edit on")?;
     let tools = "numpy,h5py,git,rsync,sqlite";
     let options = "--check --python /usr/bin/python3";
     let line = format!("{PYTHON} {SCRIPT} {options} --mount $PWD --tools {tools}");

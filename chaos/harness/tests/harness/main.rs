@@ -20,6 +20,8 @@ mod large;
 mod leases;
 mod leaves_nothing;
 mod monitoring;
+mod mount_checks;
+mod mount_ledger;
 mod mount_model;
 mod names;
 mod old_versions;

@@ -15,19 +15,21 @@ fn mounts_behave_like_their_models() -> Result<()> {
     cluster.wait_healthy()?;
     let secret = cluster.dir().join("secret/client");
     let seeds = std::env::var("MOUNT_SEEDS").map_or(Ok(SEEDS), |seeds| seeds.parse())?;
-    let second = ExtraMount::start(&cluster, &secret, &["--edit"])?;
-    let beside = format!("--edits --second {}", second.point().display());
-    let kinds: [(&[&str], &str); 5] = [
-        (&[], ""),
-        (&["--edit"], "--edits"),
-        (&["--edit", "--write-behind"], "--edits"),
-        (&["--edit", "--cache-ms=1000"], "--edits"),
-        (&["--edit"], &beside),
+    cluster.operate("mkdir /append /on")?;
+    cluster.operate("policy set /on edit on")?;
+    let second = ExtraMount::start(&cluster, &secret, &[])?;
+    let beside = format!("--second {}/append", second.point().display());
+    let kinds: [(&[&str], &str, &str); 4] = [
+        (&[], "append", ""),
+        (&[], "on", "--edits"),
+        (&["--cache-ms=1000"], "on", "--edits"),
+        (&[], "append", &beside),
     ];
-    for (number, (options, model)) in kinds.into_iter().enumerate() {
-        println!("eggsfuse {}, run.py {model}", options.join(" "));
+    for (number, (options, dir, model)) in kinds.into_iter().enumerate() {
+        println!("eggsfuse {}, run.py {model} in /{dir}", options.join(" "));
         let mount = ExtraMount::start(&cluster, &secret, options)?;
-        let places = format!("--mount {} --observer $PWD", mount.point().display());
+        let point = mount.point().display();
+        let places = format!("--mount {point}/{dir} --observer $PWD/{dir}");
         let range = format!("--first-seed {} --seeds {seeds}", number * seeds);
         let line = format!("python3 -B {SCRIPT} {places} {model} {range} >&2");
         cluster.shell("bash", &line)?.ok()?;

@@ -1,4 +1,4 @@
-//! The public POSIX test suite for file systems, `pjdfstest`, on a mount that allows edits.
+//! Public test suites for file systems, with the policy `edit on`: `pjdfstest` and `fsx`.
 //! `posix_suite/config.toml` lists the tests that are expected to fail; one of them that passes is
 //! an error, too.
 
@@ -7,10 +7,9 @@ use std::fs;
 use anyhow::{Context, Result};
 use eggs_harness::{ClusterOptions, TestCluster};
 
-const CONFIG: &str = concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/tests/harness/posix_suite/config.toml"
-);
+use crate::mount_checks::small_cluster;
+
+const CONFIGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/harness/posix_suite");
 
 #[test]
 fn the_posix_suite_passes() -> Result<()> {
@@ -18,14 +17,25 @@ fn the_posix_suite_passes() -> Result<()> {
         eprintln!("skipped: the suite acts as other users, which needs root");
         return Ok(());
     }
-    let cluster = TestCluster::start(ClusterOptions {
-        args: &["--edit"],
-        ..ClusterOptions::default()
-    })?;
+    let cluster = TestCluster::start(ClusterOptions::default())?;
     cluster.wait_healthy()?;
+    cluster.operate("policy set / edit on")?;
     fs::create_dir(cluster.mount().join("suite")).context("make a directory")?;
     // The suite goes on after a failure and tells of all of them.
-    let line = format!("pjdfstest --configuration-file {CONFIG} --path suite");
+    let line = format!("pjdfstest --configuration-file {CONFIGS}/config.toml --path suite");
     println!("{}", cluster.shell("bash", &line)?.ok()?);
     Ok(())
+}
+
+#[test]
+fn fsx_reads_what_it_wrote() -> Result<()> {
+    let cluster = small_cluster(ClusterOptions::small())?;
+    cluster.operate("mkdir /fsx")?;
+    cluster.operate("policy set /fsx edit on")?;
+    let options = format!("-f {CONFIGS}/fsx.toml -P {}", cluster.scratch()?.display());
+    for seed in 1..=2 {
+        let line = format!("fsx {options} -N 1000 -S {seed} fsx/{seed}");
+        cluster.shell("bash", &line)?.ok().context(line)?;
+    }
+    cluster.operate("fsck").map(drop)
 }

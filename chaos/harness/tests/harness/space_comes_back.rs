@@ -72,7 +72,7 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
 }
 
 #[test]
-fn a_writer_killed_by_a_signal_leaves_nothing() -> Result<()> {
+fn the_content_of_a_killed_writer_is_collected_like_an_old_version() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let line = "python3 -c \"import os; f = open('half', 'wb', 0); f.write(b'x' * 30000000); os.kill(os.getpid(), 9)\"";
     let finished = cluster.shell("bash", line)?;
@@ -82,6 +82,11 @@ fn a_writer_killed_by_a_signal_leaves_nothing() -> Result<()> {
         "a half-written file can be seen"
     );
     assert_eq!(cluster.cli(&["ls", "/"])?.ok()?, "");
+    until("it is an old version", BOUND, || {
+        cluster.operate("history /half").is_ok()
+    })?;
+    assert!(!cluster.block_files()?.is_empty());
+    cluster.operate("policy set / snapshot --keep 1s")?;
     until("its blocks are gone", BOUND, || {
         cluster.block_files().is_ok_and(|files| files.is_empty())
     })?;

@@ -167,6 +167,7 @@ fn shells(cluster: &TestCluster) -> Result<()> {
             ("echo a | cat > F", "a\n"),
             ("exec 3>F; echo x >&3; echo y >&3; exec 3>&-", "x\ny\n"),
             ("echo old > F; echo new > F", "new\n"),
+            ("echo one > F; echo two >> F", "one\ntwo\n"),
             (": > F", ""),
             ("touch F; echo later >> F", "later\n"),
             (
@@ -200,7 +201,7 @@ fn shells(cluster: &TestCluster) -> Result<()> {
         }
     }
     for line in [
-        "echo more >> sh/bash-0",
+        "truncate -s 2 sh/bash-0",
         "python3 -c \"open('sh/bash-0', 'r+b').write(b'x')\"",
     ] {
         let refused = cluster.shell("bash", line)?;
@@ -271,8 +272,7 @@ fn names_and_attributes(cluster: &TestCluster) -> Result<()> {
     Ok(())
 }
 
-/// Files get new names, and are changed in memory, while they are open. Other clients see them
-/// whole.
+/// Files get new names, and are changed in memory, while they are open.
 fn open_files(cluster: &TestCluster) -> Result<()> {
     let root = cluster.mount().join("open");
     fs::create_dir_all(root.join("d"))?;
@@ -281,12 +281,12 @@ fn open_files(cluster: &TestCluster) -> Result<()> {
     for file in [&mut linked, &mut moved] {
         file.write_all(b"first half, ")?;
     }
-    fs::hard_link(root.join("a"), root.join("b"))?;
     cluster.cli(&["mv", "/open/d", "/open/e"])?.ok()?;
-    for path in ["/open/a", "/open/b", "/open/e/f"] {
+    for path in ["/open/a", "/open/e/f"] {
         let early = cluster.cli(&["cat", path])?;
         assert_eq!(early.status.code(), Some(1), "{path}: {early:?}");
     }
+    fs::hard_link(root.join("a"), root.join("b"))?;
     for mut file in [linked, moved] {
         file.write_all(b"second half")?;
     }
@@ -327,8 +327,7 @@ fn programs(cluster: &TestCluster) -> Result<()> {
         format!("echo changed >> {scratch}/src/d/e/hi && rsync -a {scratch}/src/ rsync/ && diff -r --no-dereference {scratch}/src rsync"),
         format!("git clone -q {scratch}/src git && cd git && git fsck --strict && git log --oneline | wc -l"),
         format!("git clone -q --no-local {scratch}/src git2 && cd git2 && git fsck --strict && git status --short && test -z \"$(git status --short)\""),
-        // A reflog is appended to, which is not for write-once files.
-        "cd git2 && rm -r .git/logs && git config core.logAllRefUpdates false && echo new > new && git add new && git -c user.name=n -c user.email=e commit -qm three && git fsck --strict".into(),
+        "cd git2 && echo new > new && git add new && git -c user.name=n -c user.email=e commit -qm three && git fsck --strict".into(),
         format!("tar cf - -C {scratch} src | cat > stream.tar && cmp stream.tar <(tar cf - -C {scratch} src)"),
         "cp cp/d/f8 copy && cmp copy cp/d/f8 && dd if=cp/d/f8 of=dd bs=777 status=none && cmp dd copy".into(),
         "rm -rf tar && test ! -e tar".into(),

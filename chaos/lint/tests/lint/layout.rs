@@ -108,10 +108,12 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-cluster",
         ],
     ),
+    ("eggs-open-file", &["eggs-proto"]),
     (
         "eggs-fuse",
         &[
             "eggs-proto",
+            "eggs-open-file",
             "eggs-rpc",
             "eggs-trace",
             "eggs-obs",
@@ -145,6 +147,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["eggs-durable", "eggs-proto", "eggs-rpc", "eggs-client"],
     ),
     ("eggs-model", &["eggs-proto"]),
+    (
+        "eggs-mount-sim",
+        &["eggs-proto", "eggs-machine", "eggs-shard", "eggs-open-file"],
+    ),
     ("eggs-crashfs", &[]),
     ("eggs-manual", &[]),
     (
@@ -204,8 +210,10 @@ const PURE: &[&str] = &[
     "meta/cdc",
     "registry/state",
     "blob/erasure",
+    "client/open-file",
     "chaos/model",
     "chaos/sim",
+    "chaos/mount-sim",
 ];
 
 /// What a pure crate may not even mention. Iteration over hash maps has no order; the rest is the

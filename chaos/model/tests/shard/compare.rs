@@ -9,7 +9,8 @@ use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, Name, Refusal};
 use crate::cluster::Cluster;
 use crate::run::NEW;
 
-pub fn compare(cluster: &Cluster, model: &Model) {
+/// `dropped` is the number of inodes with replaced content that is not kept.
+pub fn compare(cluster: &Cluster, model: &Model, dropped: usize) {
     for (id, directory) in &model.directories {
         assert_eq!(list(cluster, *id), directory.entries, "entries of {id}");
         let mut old = directory.old.clone();
@@ -39,9 +40,10 @@ pub fn compare(cluster: &Cluster, model: &Model) {
     }
     for (id, file) in &model.files {
         compare_file(cluster, *id, file);
-        let found = stat(cluster, *id);
+        let found = stat(cluster, *id).unwrap();
         compare_mode(&found, model, *id);
-        let links = model.links(*id).max(1);
+        // A shard knows that a file has no name only if it has the old version itself.
+        let links = model.links(*id).max(found.links.min(1) as usize);
         assert_eq!(found.links as usize, links, "names of {id}");
     }
     for inode in model.directories.keys().chain(model.files.keys()) {
@@ -57,17 +59,19 @@ pub fn compare(cluster: &Cluster, model: &Model) {
     let transient = |file: &&File| matches!(file, File::Transient { .. });
     let transients = model.files.values().filter(transient).count() as u64;
     assert_eq!(usage.directories, model.directories.len() as u64);
-    assert_eq!(usage.transients, transients);
+    assert_eq!(usage.transients, transients + dropped as u64);
     assert_eq!(usage.files, model.files.len() as u64 - transients);
 }
 
-/// Compares the totals of all directories. All reports must have arrived.
-pub fn compare_totals(cluster: &Cluster, model: &Model) {
+/// Compares the totals of all directories. All reports must have arrived. `shared` has the
+/// bytes on disks that old versions share with their successors.
+pub fn compare_totals(cluster: &Cluster, model: &Model, shared: &BTreeMap<InodeId, u64>) {
     let on_disks = |inode: InodeId| {
         if inode.is_directory() {
             0
         } else {
-            u128::from(stat(cluster, inode).physical_bytes)
+            let all = stat(cluster, inode).unwrap().physical_bytes;
+            u128::from(all.saturating_sub(shared.get(&inode).copied().unwrap_or(0)))
         }
     };
     for dir in model.directories.keys() {
@@ -77,11 +81,11 @@ pub fn compare_totals(cluster: &Cluster, model: &Model) {
     }
 }
 
-fn stat(cluster: &Cluster, inode: InodeId) -> Attributes {
-    match cluster.query(&ShardQuery::Stat { inode }) {
-        Ok(ShardReply::Attributes(attributes)) => attributes,
-        other => panic!("{other:?}"),
-    }
+pub fn stat(cluster: &Cluster, inode: InodeId) -> Result<Attributes, Refusal> {
+    Ok(cluster
+        .query(&ShardQuery::Stat { inode })?
+        .try_into()
+        .unwrap())
 }
 
 fn compare_mode(found: &Attributes, model: &Model, inode: InodeId) {
@@ -96,10 +100,10 @@ fn compare_mode(found: &Attributes, model: &Model, inode: InodeId) {
 }
 
 fn compare_file(cluster: &Cluster, inode: InodeId, file: &File) {
-    assert_eq!(stat(cluster, inode).size, file.size());
+    assert_eq!(stat(cluster, inode).unwrap().size, file.size());
     match file {
         File::Transient { content, .. } | File::Linked(content) => {
-            assert_eq!(pieces(cluster, inode), *content);
+            assert_eq!(joined(pieces(cluster, inode)), joined(content.clone()));
         }
         File::Symlink(target) => {
             let read = cluster.query(&ShardQuery::ReadLink { inode });
@@ -166,6 +170,7 @@ pub fn extents(cluster: &Cluster, file: InodeId) -> Vec<Extent> {
         offset: 0,
         limit: 4096,
         cookie: None,
+        version: None,
     };
     match cluster.query(&query) {
         Ok(ShardReply::Extents { extents, .. }) => extents,
@@ -183,4 +188,16 @@ fn pieces(cluster: &Cluster, file: InodeId) -> Vec<Piece> {
         },
     };
     extents(cluster, file).into_iter().map(piece).collect()
+}
+
+/// Joins neighbouring inline pieces. The shard splits appended bytes into pages.
+fn joined(mut pieces: Vec<Piece>) -> Vec<Piece> {
+    pieces.dedup_by(|later, earlier| {
+        let (Piece::Bytes(later), Piece::Bytes(earlier)) = (later, earlier) else {
+            return false;
+        };
+        earlier.append(later);
+        true
+    });
+    pieces
 }

@@ -13,7 +13,12 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "only for files of other shards: meta/cdc/tests, chaos/sim",
     ),
     ("AssignToHdd", "the model has no disks: meta/shard/src/fuzz"),
-    ("LockName", "no other change looks at locks: locks.rs"),
+    ("SetLocks", "locks.rs"),
+    ("WatchFiles", "only for files of other shards: chaos/sim"),
+    (
+        "SettleAbandoned",
+        "only for files of other shards: chaos/sim",
+    ),
     ("AddReference", LINKS),
     ("DropReference", LINKS),
     ("ReportReferences", LINKS),

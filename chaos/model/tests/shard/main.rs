@@ -51,7 +51,7 @@ fn most_operations_succeed_sometimes() {
     let mut accepted: BTreeMap<&str, usize> = BTreeMap::new();
     let mut changes: BTreeMap<&str, usize> = BTreeMap::new();
     let mut state = 1u32;
-    for _ in 0..70 {
+    for _ in 0..110 {
         let mut run = Run::new();
         for _ in 0..100 {
             state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);

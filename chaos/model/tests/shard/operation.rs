@@ -1,7 +1,7 @@
 //! Random operations on few names, so that they conflict often.
 
 use eggs_model::Mode;
-use eggs_proto::shard::Replace;
+use eggs_proto::shard::{DraftFate, Replace};
 use eggs_proto::{
     InlinePolicy, Name, Policy, PolicyKind, SnapshotPolicy, StripePolicy, XattrMode, XattrName,
 };
@@ -22,6 +22,14 @@ pub enum Operation {
         dir: usize,
         name: Name,
         becomes: Becomes,
+    },
+    /// Changes the content of a linked file, mostly to that of a transient one.
+    Commit {
+        file: usize,
+        new: usize,
+        dir: usize,
+        name: Name,
+        how: ContentWay,
     },
     ReserveName {
         file: usize,
@@ -139,18 +147,32 @@ pub enum Becomes {
     Version {
         right: bool,
     },
-    /// The content of the current file, or of another inode.
-    Content {
-        right: bool,
+}
+
+/// How content gets into a file.
+#[derive(Clone, Copy, Debug)]
+pub enum ContentWay {
+    Append {
+        bytes: usize,
+    },
+    /// Rewrites the last page and this many before it.
+    Extend {
+        pages: u64,
+    },
+    Replace,
+    /// Saves, renews and ends a draft.
+    Draft {
+        replaces: bool,
+        fate: DraftFate,
     },
 }
 
-const KINDS: usize = 26;
-/// The three ways to publish count separately.
-pub const LABELS: usize = KINDS + 2;
+const KINDS: usize = 27;
+/// The two ways to publish and the four ways to commit count separately.
+pub const LABELS: usize = KINDS + 4;
 /// These operations are drawn more often: removing a directory rarely succeeds, and there are
-/// several ways to publish.
-const DRAWS: usize = KINDS + 4;
+/// several ways to publish and commit.
+const DRAWS: usize = KINDS + 8;
 
 fn name(number: u8) -> Name {
     Name::new(vec![b'a' + number % 4]).unwrap()
@@ -272,10 +294,28 @@ impl Operation {
                 file,
                 dir: usize::from(b),
                 name: target,
-                becomes: match a / 4 % 4 {
+                becomes: match a / 4 % 2 {
                     0 => Becomes::File(replace(a)),
-                    1 => Becomes::Version { right: a % 4 > 0 },
-                    _ => Becomes::Content { right: a % 4 > 0 },
+                    _ => Becomes::Version { right: a % 4 > 0 },
+                },
+            },
+            way @ 30..=34 => Self::Commit {
+                file: usize::from(b),
+                new: file,
+                dir: usize::from(c / 4),
+                name: target,
+                how: match way {
+                    30 => ContentWay::Append {
+                        bytes: usize::from(a) * usize::from(c) + 1,
+                    },
+                    31 => ContentWay::Extend {
+                        pages: u64::from(c % 3),
+                    },
+                    32 => ContentWay::Replace,
+                    _ => ContentWay::Draft {
+                        replaces: way == 33,
+                        fate: [DraftFate::Show, DraftFate::SetAside][usize::from(a / 4 % 2)],
+                    },
                 },
             },
             22 => Self::ReserveName {
@@ -304,7 +344,12 @@ impl Operation {
             Self::ProveAndPublish { becomes, .. } => match becomes {
                 Becomes::File(_) => "prove and publish",
                 Becomes::Version { .. } => "publish a version",
-                Becomes::Content { .. } => "fill",
+            },
+            Self::Commit { how, .. } => match how {
+                ContentWay::Append { .. } => "commit an append",
+                ContentWay::Extend { .. } => "extend",
+                ContentWay::Replace => "replace",
+                ContentWay::Draft { .. } => "draft",
             },
             Self::ReserveName { .. } => "reserve name",
             Self::AddName { .. } => "add name",

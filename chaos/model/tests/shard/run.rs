@@ -1,6 +1,7 @@
 //! Runs operations on the shard and on the model.
 
 mod attributes;
+mod committing;
 mod healing;
 mod transactions;
 mod writing;
@@ -45,6 +46,10 @@ pub struct Run {
     unproved: BTreeMap<(InodeId, u64), Vec<PlacedBlock>>,
     /// Every block that was ever named; all must be erased in the end.
     placed: BTreeSet<BlockId>,
+    /// Replaced content that is not kept, and has not expired yet.
+    dropped: Vec<InodeId>,
+    /// Bytes on disks that old versions share with their successors.
+    shared: BTreeMap<InodeId, u64>,
     /// Transactions so far; also numbers directories.
     transactions: u64,
     accepted: BTreeMap<&'static str, usize>,
@@ -58,6 +63,8 @@ impl Run {
             cookies: BTreeMap::new(),
             unproved: BTreeMap::new(),
             placed: BTreeSet::new(),
+            dropped: Vec::new(),
+            shared: BTreeMap::new(),
             transactions: 0,
             accepted: BTreeMap::new(),
         }
@@ -75,7 +82,7 @@ impl Run {
     pub fn perform(&mut self, operation: &Operation) {
         let (real, expected) = self.both(operation);
         assert_eq!(real, expected, "{operation:?}");
-        compare(&self.cluster, &self.model);
+        compare(&self.cluster, &self.model, self.dropped.len());
         if real.is_ok() {
             *self.accepted.entry(operation.label()).or_default() += 1;
         } else {
@@ -117,6 +124,13 @@ impl Run {
                 name,
                 becomes,
             } => self.prove_and_publish(self.file(*file), self.entry(*dir, name), *becomes),
+            Operation::Commit {
+                file,
+                new,
+                dir,
+                name,
+                how,
+            } => self.commit(*file, self.file(*new), &self.entry(*dir, name), *how),
             Operation::ReserveName { file, dir, name } => {
                 self.reserve_name(self.file(*file), self.entry(*dir, name))
             }
@@ -434,12 +448,16 @@ impl Run {
             let (real, expected) = self.scrap((file, cookie));
             assert_eq!((real, expected), (Ok(()), Ok(())));
         }
+        self.cluster.now = self.cluster.now.plus_ms(eggs_proto::TRANSIENT_MS);
+        while let Some(file) = self.dropped.pop() {
+            self.destroy(file);
+        }
         while self.remove_one() {}
         while let Some((dir, index)) = self.any_collectable() {
             let (real, expected) = self.collect(dir, index);
             assert_eq!((real, expected), (Ok(()), Ok(())));
         }
-        compare(&self.cluster, &self.model);
+        compare(&self.cluster, &self.model, self.dropped.len());
         let erased = self.cluster.garbage().into_iter().map(|block| {
             let key = key_of(block.facts.service).unwrap();
             let certificate = block.certificate.unwrap();

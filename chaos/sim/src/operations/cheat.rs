@@ -63,12 +63,9 @@ impl Act {
             let told = format!("{} was told {reply:?} of {other}", dir.shard());
             self.client.sim.with(|world| world.violate(|| told));
         }
-        let create = CreateTransient {
-            dir: other,
-            attributes: ATTRIBUTES,
-            note: String::new(),
-        };
-        self.refused(dir, create).await;
+        let change = AttributeChange::default();
+        let inode = other;
+        self.refused(dir, SetAttributes { inode, change }).await;
     }
 
     /// A file with gaps, without proofs, with another's cookie, and after it was given up.

@@ -4,11 +4,14 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     AddExtent, AddHole, AddInline, CertifyExtent, CreateTransient, CreateWithExtent, ExtentProofs,
-    KeepAlive, LastContent, NewExtent, NewTransient, PlacedBlock, Publish, PublishTarget, Replace,
-    ReplaceBlocks, ScrapTransient, ShardChange as C, ShardReply, ShareExtents, SharedExtents,
-    StartedFile,
+    KeepAlive, LastContent, NewContent, NewExtent, NewTransient, PlacedBlock, Publish,
+    PublishTarget, Replace, ReplaceBlocks, ScrapTransient, ShardChange as C, ShardReply,
+    ShareExtents, SharedExtents, StartedFile,
 };
-use eggs_proto::{Checksum, Cookie, ExtentLayout, InodeId, MacTag, PolicySet, Refusal, Scheme};
+use eggs_proto::{
+    Checksum, ContentStamp, Cookie, ExtentLayout, InodeId, MacTag, PolicySet, Refusal, Scheme,
+    ShardId,
+};
 
 use super::{ATTRIBUTES, Act};
 use crate::client::{Failure, Outcome};
@@ -57,7 +60,7 @@ impl Act {
 
     async fn write_whole_file(&self, random: &mut Random) -> Outcome<()> {
         let entry = self.any_entry(random);
-        let (writing, mut filled) = self.start(&entry, random).await?;
+        let (writing, mut filled) = self.start(&entry, entry.dir.shard(), random).await?;
         let mut written = self.fill(&writing, &mut filled, random).await;
         let (file, cookie) = (writing.file, writing.cookie);
         match random.below(12) {
@@ -109,37 +112,55 @@ impl Act {
         Ok(())
     }
 
-    /// What a file becomes: mostly one of its own, else the next version or the content of what has
-    /// a name at that moment.
-    fn target(&self, entry: EntryName, replace: Replace, random: &mut Random) -> PublishTarget {
-        let EntryName { dir, name } = entry.clone();
-        if random.permille(700) {
-            return PublishTarget::Name { dir, name, replace };
-        }
-        let (known, empty) = self.client.sim.with(|world| {
-            let oracle = &world.oracle;
-            let is_empty = |inode: &InodeId| {
-                let content = oracle.contents.get(inode);
-                content.is_some_and(|content| content.is_empty())
-            };
-            let entries = oracle.names.attached(dir).map(|known| &known.entries);
-            let mut entries = entries.into_iter().flatten();
-            let empty = entries.find(|(_, inode)| is_empty(inode));
-            let empty = empty.map(|((_, name), inode)| (name.clone(), *inode));
-            (oracle.names.get(&entry), empty)
-        });
-        match (empty, known) {
-            (Some((name, of)), _) if random.permille(600) => {
-                PublishTarget::Content { dir, name, of }
+    /// Writes a transient file on a shard, for a commit or a draft.
+    pub(super) async fn new_content(
+        &self,
+        entry: &EntryName,
+        shard: ShardId,
+        random: &mut Random,
+    ) -> Outcome<NewContent> {
+        let (writing, mut filled) = self.start(entry, shard, random).await?;
+        let last = if filled.end == 0 && random.permille(600) {
+            let longest = if random.permille(300) { 4096 } else { 20 };
+            LastContent::Inline(vec![b'z'; random.below(longest) as usize])
+        } else {
+            if filled.end == 0 || random.permille(300) {
+                self.fill(&writing, &mut filled, random).await?;
             }
-            (_, Some(of)) if random.permille(800) => PublishTarget::Version { dir, name, of },
-            (_, Some(of)) => PublishTarget::Content { dir, name, of },
-            (_, None) => PublishTarget::Name { dir, name, replace },
+            let certify = filled.last.into_iter();
+            let certify = certify.map(|(offset, proofs)| ExtentProofs { offset, proofs });
+            LastContent::Proofs(certify.collect())
+        };
+        let (file, cookie) = (writing.file, writing.cookie);
+        Ok(NewContent { file, cookie, last })
+    }
+
+    /// What a file becomes: mostly one of its own, else the next version of what has the name at
+    /// that moment.
+    fn target(&self, entry: EntryName, replace: Replace, random: &mut Random) -> PublishTarget {
+        let known = self.client.sim.with(|world| world.oracle.names.get(&entry));
+        let EntryName { dir, name } = entry;
+        match known.filter(|_| random.permille(300)) {
+            Some(of) => PublishTarget::Version {
+                dir,
+                name,
+                of,
+                content: (random.permille(200)).then_some(ContentStamp {
+                    version: of,
+                    size: 0,
+                }),
+            },
+            None => PublishTarget::Name { dir, name, replace },
         }
     }
 
     /// Starts a file, sometimes with its first extent.
-    async fn start(&self, entry: &EntryName, random: &mut Random) -> Outcome<(Writing, Filled)> {
+    async fn start(
+        &self,
+        entry: &EntryName,
+        shard: ShardId,
+        random: &mut Random,
+    ) -> Outcome<(Writing, Filled)> {
         let (dir, note) = (entry.dir, entry.name.to_string());
         let attributes = ATTRIBUTES;
         let policies = self.effective(dir);
@@ -166,8 +187,8 @@ impl Act {
                 note,
             })
         };
-        let shard = dir.shard();
-        match self.client.change(shard, start, self.deadline_us).await? {
+        let deadline_us = self.client.deadline(super::PATIENCE_S);
+        match self.client.change(shard, start, deadline_us).await? {
             ShardReply::Transient(NewTransient { file, cookie }) => {
                 let writing = Writing {
                     file,
@@ -307,6 +328,8 @@ impl Act {
             cookie: writing.cookie,
             offset,
             from,
+            version: self.client.sim.with(|world| world.stamp(from).version),
+            from_cookie: None,
             start,
             end,
         };

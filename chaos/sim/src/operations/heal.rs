@@ -21,6 +21,7 @@ impl Act {
             offset: 0,
             limit: 100,
             cookie: None,
+            version: None,
         };
         let reply = self
             .client

@@ -2,6 +2,8 @@
 
 mod cheat;
 mod data;
+mod drafts;
+mod edits;
 mod heal;
 mod juggle;
 mod meddle;
@@ -92,6 +94,10 @@ impl Act {
             Operation::Heal => self.heal(random).await,
             Operation::Cheat => self.cheat(random).await,
             Operation::Xattrs => self.xattrs(random).await,
+            Operation::Edit => self.edit(random).await,
+            Operation::Draft => self.draft(random).await,
+            Operation::Lock => self.lock(random).await,
+            Operation::Lease => self.lease(random).await,
         }
     }
 

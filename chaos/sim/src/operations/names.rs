@@ -113,7 +113,13 @@ impl Act {
     }
 
     pub(super) async fn unlink(&self, random: &mut Random) -> Outcome<()> {
-        let entry = self.known_entry(random, |inode| !inode.is_directory());
+        let is_contested = random.permille(300);
+        let busy = self.client.sim.with(|world| {
+            let mut all = world.oracle.names.all().filter(|_| is_contested);
+            let busy = all.find(|(inode, at)| !inode.is_directory() && world.oracle.is_busy(at));
+            busy.map(|(_, at)| at.clone())
+        });
+        let entry = busy.unwrap_or_else(|| self.known_entry(random, |inode| !inode.is_directory()));
         let known = self.client.sim.with(|world| world.oracle.names.get(&entry));
         let change = UnlinkFile {
             dir: entry.dir,
@@ -144,9 +150,19 @@ impl Act {
         let change = AddName {
             dir: entry.dir,
             file,
-            source: entry.name,
-            name: target.name,
+            source: entry.name.clone(),
+            name: target.name.clone(),
             over,
+        };
+        self.change(entry.dir, change).await?;
+        // Only one of both names caches the attributes. A rename moves them to its new name.
+        let change = RenameDentry {
+            dir: entry.dir,
+            source: random
+                .pick(&[entry.name, target.name])
+                .unwrap_or_else(|| any_name(random)),
+            target: any_name(random),
+            replace: Replace::Files,
         };
         self.change(entry.dir, change).await
     }

@@ -2,15 +2,17 @@
 
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DirectoryCursor, ShardQuery, ShardReply};
-use eggs_proto::{BlockState, ExtentBlock, ExtentBody, InodeId};
+use eggs_proto::shard::{
+    DirectoryCursor, LeaseRequest, LeasedNames, ShardQuery, ShardReply, ShardRequest,
+};
+use eggs_proto::{BlockState, ExtentBlock, ExtentBody, GroupId, InodeId};
 
 use super::Act;
 use crate::client::{Failure, Outcome};
 use crate::random::Random;
 
 impl Act {
-    async fn query(&self, inode: InodeId, query: ShardQuery) -> Outcome<ShardReply> {
+    pub(super) async fn query(&self, inode: InodeId, query: ShardQuery) -> Outcome<ShardReply> {
         let deadline_us = self.deadline_us;
         self.client.query(inode.shard(), query, deadline_us).await
     }
@@ -69,6 +71,36 @@ impl Act {
         }
     }
 
+    /// Holds a lease of a directory for a while, and uses its names just before each renewal.
+    pub(super) async fn lease(&self, random: &mut Random) -> Outcome<()> {
+        // A number of its own, so that it makes no changes itself.
+        let (sim, client, dir) = (&self.client.sim, random.word(), self.directory(random));
+        let group = GroupId::of_shard(dir.shard());
+        let late_commits = || sim.with(|world| world.group(group).late_commits);
+        let (mut known, mut names) = (0, Vec::new());
+        for _ in 0..random.between(1, 8) {
+            let (asked_us, late) = (sim.now_us(), late_commits());
+            let request = ShardRequest::Lease(LeaseRequest { client, dir, known });
+            let reply = self.client.send(dir.shard(), request, self.deadline_us);
+            let ShardReply::Leased(Some(lease)) = reply.await? else {
+                return Ok(());
+            };
+            match lease.names {
+                LeasedNames::All(all) => (known, names) = (lease.id, all),
+                LeasedNames::AsKnown => {}
+                LeasedNames::TooMany => return Ok(()),
+            }
+            let last_us = asked_us + u64::from(lease.ms) * 1000 - 1;
+            if let Some(left_us) = last_us.checked_sub(sim.now_us()) {
+                sim.sleep_us(left_us).await;
+                if late_commits() == late {
+                    sim.with(|world| world.watch_leased(dir, &names));
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Reads a file: its extents, then enough blocks of each.
     pub(super) async fn read(&self, random: &mut Random) -> Outcome<()> {
         let entry = self.known_entry(random, |inode| !inode.is_directory());
@@ -83,6 +115,7 @@ impl Act {
             offset: 0,
             limit: 100,
             cookie: None,
+            version: None,
         };
         let ShardReply::Extents { extents, .. } = self.query(file, query).await? else {
             return Ok(());

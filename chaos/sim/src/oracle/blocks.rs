@@ -99,6 +99,7 @@ impl World {
             offset: 0,
             limit: 1000,
             cookie: None,
+            version: None,
         };
         let Ok(ShardReply::Extents { extents, .. }) = self.look(shard, &query) else {
             return;

@@ -100,6 +100,17 @@ impl World {
         shard: ShardId,
         query: &ShardQuery,
     ) -> Result<ShardReply, Refusal> {
+        let answer = self.peek(shard, query);
+        self.watch_read(shard, query, &answer);
+        answer
+    }
+
+    /// Reads a shard without a check of the result.
+    pub(crate) fn peek(
+        &mut self,
+        shard: ShardId,
+        query: &ShardQuery,
+    ) -> Result<ShardReply, Refusal> {
         let context = QueryContext {
             keys: &|_| None,
             origin: PeerRole::Server,
@@ -107,10 +118,7 @@ impl World {
         };
         let state = &self.group(GroupId::of_shard(shard)).state;
         match eggs_shard::query(shard, state, &context, query) {
-            Ok(answer) => {
-                self.watch_read(shard, query, &answer);
-                answer
-            }
+            Ok(answer) => answer,
             Err(fault) => {
                 self.violate(|| format!("shard {shard}: {query:?} is a fault: {fault}"));
                 Err(Refusal::NotFound)
@@ -270,7 +278,10 @@ impl World {
             let stat = self.look(inode.shard(), &ShardQuery::Stat { inode: *inode });
             let names = self.oracle.names.places(*inode).to_vec();
             let fine = match &stat {
-                Ok(ShardReply::Attributes(found)) => found.links as usize == names.len().max(1),
+                Ok(ShardReply::Attributes(found)) => {
+                    // A shard knows that a file has no name only if it has the old version itself.
+                    found.links as usize == names.len() || (found.links, names.len()) == (1, 0)
+                }
                 // The collector removes an old directory before its snapshot.
                 Err(Refusal::NotFound) => inode.is_directory() && names.is_empty(),
                 Ok(_) | Err(_) => false,

@@ -3,10 +3,11 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AddHole, AddInline, AddName, CertifyExtent, ClearPolicy, CreateFile, CreateSymlink,
-    CreateWithExtent, DestroyTransient, FinishHeal, KeepAlive, LastContent, LinkDirectory, Publish,
-    PublishTarget, RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReserveName, ScrapForeign,
-    ScrapTransient, SetPolicy, SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
+    AddHole, AddInline, AddName, CertifyExtent, ClearPolicy, CommitContent, CreateFile,
+    CreateSymlink, CreateWithExtent, DestroyTransient, EndDraft, FinishHeal, KeepAlive,
+    LastContent, LinkDirectory, Publish, PublishTarget, RemoveXattr, RenameDentry, RenewDraft,
+    Replace, ReplaceBlocks, ReserveName, SaveDraft, ScrapForeign, ScrapTransient, SetLocks,
+    SetPolicy, SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{InodeId, Name, Policy, PolicyKind, XattrMode, XattrName};
 
@@ -28,8 +29,6 @@ pub(super) enum OnNames {
         /// What the name has to stand for before.
         of: Option<InodeId>,
     },
-    /// An empty file gets its content.
-    Stays { entry: EntryName, of: InodeId },
     /// A file gets another name.
     AddsName {
         source: EntryName,
@@ -70,12 +69,15 @@ pub(super) enum OnInodes<'a> {
     Touches(InodeId),
     /// A transient file becomes visible, perhaps with this content.
     Finishes(InodeId, Option<Vec<Part>>),
-    /// The content of a transient file, or this one, goes to an empty file.
-    Fills {
-        file: InodeId,
-        of: InodeId,
-        parts: Option<Vec<Part>>,
-    },
+    /// The content of a file or draft changes.
+    Commits(&'a CommitContent),
+    /// A transient file becomes a draft.
+    Saves(&'a SaveDraft),
+    /// A draft gets a new deadline and terms.
+    Renews(&'a RenewDraft),
+    /// A draft ends. Only the outcome tells whether it gets a name.
+    Ends(&'a EndDraft),
+    Locks(&'a SetLocks),
     /// A transient file expires.
     GivesUp(InodeId),
     /// An expired file goes.
@@ -114,16 +116,12 @@ fn publishes(publish: &Publish) -> OnNames {
             writer,
             of: None,
         },
-        PublishTarget::Version { dir, name, of } => OnNames::Enters {
+        PublishTarget::Version { dir, name, of, .. } => OnNames::Enters {
             entry: at(*dir, name),
             replace: Replace::Files,
             alone: false,
             writer,
             of: Some(*of),
-        },
-        PublishTarget::Content { dir, name, of } => OnNames::Stays {
-            entry: at(*dir, name),
-            of: *of,
         },
     }
 }
@@ -134,12 +132,7 @@ fn finishes(publish: &Publish) -> OnInodes<'_> {
         LastContent::Inline(content) => Some(inline(content)),
         LastContent::Proofs(_) => None,
     };
-    match publish.target {
-        PublishTarget::Name { .. } | PublishTarget::Version { .. } => {
-            OnInodes::Finishes(file, parts)
-        }
-        PublishTarget::Content { of, .. } => OnInodes::Fills { file, of, parts },
-    }
+    OnInodes::Finishes(file, parts)
 }
 
 /// What becomes of names. Nobody repairs anything in a simulation.
@@ -246,7 +239,13 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
-        | C::LockName(_)
+        | C::SetLocks(_)
+        | C::Commit(_)
+        | C::SaveDraft(_)
+        | C::RenewDraft(_)
+        | C::EndDraft(_)
+        | C::WatchFiles(_)
+        | C::SettleAbandoned(_)
         | C::SettleReferences(_)
         | C::FinishHeal { .. } => OnNames::Nothing,
         C::Repair(_) => return Err("nobody repairs anything here".into()),
@@ -261,7 +260,6 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         }
         C::CreateWithExtent(CreateWithExtent { extent, .. }) => {
             OnInodes::Starts(vec![Part::Blocks {
-                offset: 0,
                 size: extent.size,
                 checksums: extent.checksums.clone(),
             }])
@@ -270,7 +268,6 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         C::Publish(publish) => finishes(publish),
         C::AddExtent(request) => {
             let part = Part::Blocks {
-                offset: request.offset,
                 size: request.extent.size,
                 checksums: request.extent.checksums.clone(),
             };
@@ -279,6 +276,11 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         C::AddInline(AddInline { file, content, .. }) => {
             OnInodes::Appends(*file, Part::Inline(content.clone()))
         }
+        C::Commit(request) => OnInodes::Commits(request),
+        C::SaveDraft(request) => OnInodes::Saves(request),
+        C::RenewDraft(request) => OnInodes::Renews(request),
+        C::EndDraft(request) => OnInodes::Ends(request),
+        C::SetLocks(request) => OnInodes::Locks(request),
         C::ShareExtents(request) => OnInodes::Shares(request),
         C::AddHole(AddHole { file, size, .. }) => OnInodes::Appends(*file, Part::Hole(*size)),
         C::ReplaceBlocks(ReplaceBlocks { file, .. })
@@ -299,7 +301,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         C::RemoveXattr(RemoveXattr { inode, name }) => OnInodes::RemovesXattr(*inode, name),
         C::SetPolicy(SetPolicy { dir, policy }) => OnInodes::SetsPolicy(*dir, policy),
         C::ClearPolicy(ClearPolicy { dir, kind }) => OnInodes::ClearsPolicy(*dir, *kind),
-        // Names, locks, garbage and totals are looked at elsewhere; attributes are not.
+        // Names, locks of names, garbage and totals are checked elsewhere; attributes are not.
         C::Symlink { .. }
         | C::Unlink { .. }
         | C::AddName { .. }
@@ -326,7 +328,8 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
-        | C::LockName(_)
+        | C::WatchFiles(_)
+        | C::SettleAbandoned(_)
         | C::SettleReferences(_)
         | C::AdvanceTime(_) => OnInodes::Nothing,
     }

@@ -6,6 +6,7 @@ use eggs_proto::shard::{
 use eggs_proto::{InodeId, Policy, PolicyKind, Refusal, TRANSIENT_MS, Time, XattrMode, XattrName};
 
 use super::Before;
+use super::content::slice;
 use super::effect::{OnInodes, on_inodes};
 use super::shards::Answer;
 use crate::world::World;
@@ -59,16 +60,14 @@ impl World {
                 }
                 Ok(())
             }
-            OnInodes::Fills { file, of, parts } => {
-                self.see_transient(file, now)?;
-                self.oracle.deadlines.remove(&file);
-                let written = self.oracle.contents.remove(&file).unwrap_or_default();
-                let before = self.oracle.contents.insert(of, parts.unwrap_or(written));
-                match before.is_none_or(|before| before.is_empty()) {
-                    true => Ok(()),
-                    false => Err(format!("{of} is filled and was not empty")),
-                }
+            OnInodes::Commits(commit) => self.see_commit(commit, now),
+            OnInodes::Saves(save) => self.see_saved(save, now),
+            OnInodes::Renews(renew) => {
+                self.renew(renew.file, now)?.terms = renew.terms.clone();
+                Ok(())
             }
+            OnInodes::Ends(end) => self.see_ended(end.file, end.fate),
+            OnInodes::Locks(wanted) => self.see_locks(wanted, reply, now),
             OnInodes::GivesUp(file) => {
                 if let Some(deadline) = self.oracle.deadlines.get_mut(&file) {
                     *deadline = now.min(*deadline);
@@ -103,7 +102,7 @@ impl World {
     }
 
     /// A transient file was changed.
-    fn see_transient(&mut self, file: InodeId, now: Time) -> Result<(), String> {
+    pub(super) fn see_transient(&mut self, file: InodeId, now: Time) -> Result<(), String> {
         match self.oracle.deadlines.get_mut(&file) {
             Some(deadline) if now < *deadline => {
                 *deadline = now.plus_ms(TRANSIENT_MS);
@@ -126,22 +125,21 @@ impl World {
             ));
         }
         let parts = self.oracle.contents.get(&from).cloned().unwrap_or_default();
-        let (mut at, mut shared) = (0, Vec::new());
-        for part in parts {
-            if (start..end).contains(&at) {
-                let size = part.size().min(end - at);
-                shared.push(part.moved(request.offset + at - start, size));
-            }
-            at += part.size();
-        }
         let content = self.oracle.contents.entry(file).or_default();
-        content.append(&mut shared);
+        content.append(&mut slice(&parts, start..end));
         Ok(())
     }
 
     fn see_destroyed(&mut self, file: InodeId, now: Time) -> Result<(), String> {
         if let Some(entry) = self.oracle.names.place(file) {
             return Err(format!("{file} is destroyed and has the name {entry:?}"));
+        }
+        if let Some(draft) = self.oracle.drafts.get(&file) {
+            if now < draft.deadline {
+                return Err(format!("{file} ends at {now}, before {}", draft.deadline));
+            }
+            self.coverage.hit("a draft ended at its deadline");
+            return self.see_ended(file, draft.terms.at_deadline);
         }
         match self.oracle.deadlines.get(&file) {
             Some(deadline) if now < *deadline => {
@@ -202,7 +200,11 @@ impl World {
             | OnInodes::Touches(_)
             | OnInodes::Shares(_)
             | OnInodes::Finishes(..)
-            | OnInodes::Fills { .. }
+            | OnInodes::Commits(_)
+            | OnInodes::Saves(_)
+            | OnInodes::Renews(_)
+            | OnInodes::Ends(_)
+            | OnInodes::Locks(_)
             | OnInodes::GivesUp(_)
             | OnInodes::Destroys(_)
             | OnInodes::Dooms(_)

@@ -45,6 +45,7 @@ impl World {
                     offset: 0,
                     limit: 1000,
                     cookie: None,
+                    version: None,
                 };
                 if self.oracle.deadlines.contains_key(&file) {
                     continue; // transient

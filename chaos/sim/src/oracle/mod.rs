@@ -8,9 +8,12 @@
 mod answers;
 mod blocks;
 mod check;
+mod content;
+mod edits;
 mod effect;
 mod files;
 mod healing;
+mod leader;
 mod names;
 mod reads;
 mod registry;
@@ -23,10 +26,10 @@ use std::collections::BTreeMap;
 
 use eggs_cdc::TransactionOutcome;
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::{
-    Checksum, GroupId, InodeId, Policy, PolicyKind, RequestId, Time, TransactionId, XattrName,
-};
+use eggs_proto::shard::LockRange;
+use eggs_proto::{GroupId, InodeId, Policy, PolicyKind, RequestId, Time, TransactionId, XattrName};
 
+pub(crate) use content::Part;
 pub use names::{Directory, Names};
 pub(crate) use watch::Before;
 
@@ -39,33 +42,6 @@ pub(crate) struct Known {
     pub decided: bool,
     /// Whether both names of a rename were names of one file at some time. Then nothing may happen.
     pub same: bool,
-}
-
-/// A part of a file, as its writer made it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
-    Inline(Vec<u8>),
-    Hole(u64),
-    Blocks {
-        offset: u64,
-        size: u64,
-        checksums: Vec<Checksum>,
-    },
-}
-
-impl Part {
-    /// The same content at another offset, perhaps shorter.
-    pub(super) fn moved(&self, to: u64, new_size: u64) -> Self {
-        match self {
-            Self::Inline(bytes) => Self::Inline(bytes.clone()),
-            Self::Hole(_) => Self::Hole(new_size),
-            Self::Blocks { checksums, .. } => Self::Blocks {
-                offset: to,
-                size: new_size,
-                checksums: checksums.clone(),
-            },
-        }
-    }
 }
 
 /// The model with all known facts.
@@ -87,6 +63,12 @@ pub struct Oracle {
     pub(crate) deadlines: BTreeMap<InodeId, Time>,
     /// Content of files.
     pub(crate) contents: BTreeMap<InodeId, Vec<Part>>,
+    /// The versions of files whose content was replaced.
+    pub(crate) versions: BTreeMap<InodeId, InodeId>,
+    /// Drafts that have an owner.
+    pub(crate) drafts: BTreeMap<InodeId, edits::KnownDraft>,
+    /// Advisory locks by file and client, with their deadline.
+    pub(crate) locks: BTreeMap<(InodeId, u64), (Time, Vec<LockRange>)>,
     /// Extended attributes.
     pub(crate) xattrs: BTreeMap<InodeId, BTreeMap<XattrName, Vec<u8>>>,
     /// Policies set on directories.
@@ -115,7 +97,8 @@ impl Oracle {
             .any(|known| match &known.operation {
                 CdcOperation::MakeDirectory { entry, .. }
                 | CdcOperation::RemoveDirectory { entry }
-                | CdcOperation::UndeleteDirectory { entry, .. } => entry == at,
+                | CdcOperation::UndeleteDirectory { entry, .. }
+                | CdcOperation::SetAside { place: entry, .. } => entry == at,
                 CdcOperation::Rename { source, target, .. }
                 | CdcOperation::Link { source, target, .. } => source == at || target == at,
             })

@@ -2,11 +2,9 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DirectoryCursor, ListEntry, ShardQuery, ShardReply};
-use eggs_proto::{
-    Extent, ExtentBody, InodeId, Name, NameHash, PolicyKind, Refusal, ShardId, XattrName,
-};
+use eggs_proto::{InodeId, Name, NameHash, PolicyKind, Refusal, ShardId, XattrName};
 
-use super::Part;
+use super::content::contains;
 use crate::world::World;
 
 impl World {
@@ -25,8 +23,11 @@ impl World {
             ShardQuery::List { dir, after, .. } => self.see_page(*dir, after.as_ref(), answer),
             ShardQuery::Walk { dir, names } => self.see_walk(*dir, names, answer),
             ShardQuery::Extents {
-                file, cookie: None, ..
-            } => self.see_extents(*file, answer),
+                file,
+                cookie: None,
+                version,
+                ..
+            } => self.see_extents((*file, *version), answer),
             ShardQuery::GetXattr { inode, name } => self.see_value(*inode, name, answer),
             ShardQuery::ListXattrs { inode } => self.see_values(*inode, answer),
             ShardQuery::Directory { dir } | ShardQuery::DirectoryAtLevel { dir, .. } => {
@@ -45,6 +46,7 @@ impl World {
             | ShardQuery::VisitGarbage { .. }
             | ShardQuery::FilesOnService { .. }
             | ShardQuery::Usage
+            | ShardQuery::TestLock { .. }
             | ShardQuery::Audit { .. }
             | ShardQuery::Tree { .. }
             | ShardQuery::AuditTrees { .. } => Ok(()),
@@ -150,24 +152,36 @@ impl World {
 
     fn see_extents(
         &self,
-        file: InodeId,
+        (file, version): (InodeId, Option<InodeId>),
         answer: &Result<ShardReply, Refusal>,
     ) -> Result<(), String> {
-        let (Ok(ShardReply::Extents { extents, .. }), Some(parts)) =
-            (answer, self.oracle.contents.get(&file))
+        let (
+            Ok(ShardReply::Extents {
+                extents, content, ..
+            }),
+            Some(parts),
+        ) = (answer, self.oracle.contents.get(&file))
         else {
             return Ok(());
         };
         if self.oracle.deadlines.contains_key(&file) {
             return Ok(()); // a server looks at a file being written
         }
-        for extent in extents {
-            let seen = part(extent);
-            if !parts.contains(&seen) {
-                return Err(format!("{file} holds {seen:?}, which nobody wrote"));
-            }
+        let current = self.stamp(file);
+        if let Some(old) = version.filter(|version| *version != current.version) {
+            // The checks of all files compare the inode that has this content now.
+            return match content.version == old {
+                true => Ok(()),
+                false => Err(format!("{file} gives {content:?} for the version {old}")),
+            };
         }
-        Ok(())
+        if *content != current {
+            return Err(format!("{file} has {content:?} and not {current:?}"));
+        }
+        match extents.iter().find(|extent| !contains(parts, extent)) {
+            Some(extent) => Err(format!("{file} holds {extent:?}, which nobody wrote")),
+            None => Ok(()),
+        }
     }
 }
 
@@ -224,17 +238,5 @@ impl World {
             return Ok(());
         }
         Err(format!("the policies of {dir} are {:?}", info.policies))
-    }
-}
-
-fn part(extent: &Extent) -> Part {
-    match &extent.body {
-        ExtentBody::Inline(bytes) => Part::Inline(bytes.clone()),
-        ExtentBody::Hole => Part::Hole(extent.size),
-        ExtentBody::Blocks { blocks, .. } => Part::Blocks {
-            offset: extent.offset,
-            size: extent.size,
-            checksums: blocks.iter().map(|block| block.checksum).collect(),
-        },
     }
 }

@@ -60,9 +60,7 @@ impl World {
         };
         let linked = match reply {
             ShardReply::Linked(NewDentry { inode, created }) => {
-                if !matches!(effect, OnNames::Stays { .. }) {
-                    self.oracle.created.insert(*inode, *created);
-                }
+                self.oracle.created.insert(*inode, *created);
                 Ok(*inode)
             }
             other => Err(format!("it was answered {}", label(other))),
@@ -98,10 +96,6 @@ impl World {
                 }
                 Ok(())
             }
-            OnNames::Stays { entry, of } => match names.get(&entry) {
-                Some(known) if known == of => Ok(()),
-                other => Err(format!("{entry:?} is {other:?}, which was filled")),
-            },
             OnNames::AddsName {
                 source,
                 entry,
@@ -166,7 +160,6 @@ impl World {
         let (source, target, exchange, alone) = match effect {
             OnNames::Nothing => return Ok(()),
             OnNames::Enters { entry, alone, .. } => (None, Some(entry), false, *alone),
-            OnNames::Stays { .. } => return Ok(()),
             OnNames::AddsName { source, entry, .. } => (Some(source), Some(entry), false, true),
             OnNames::Reserves { entry, .. } => (None, Some(entry), false, false),
             OnNames::EntersDirectory { entry, .. } => (None, Some(entry), false, true),

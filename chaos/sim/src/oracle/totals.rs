@@ -6,7 +6,6 @@ use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{GroupId, InodeId, ShardId};
 use eggs_shard::trees::pending;
 
-use super::Part;
 use crate::world::World;
 
 /// Which totals the model can compute.
@@ -95,15 +94,5 @@ impl World {
             }
         }
         sums
-    }
-}
-
-impl Part {
-    /// Size in bytes.
-    pub(crate) const fn size(&self) -> u64 {
-        match self {
-            Self::Inline(bytes) => bytes.len() as u64,
-            Self::Hole(size) | Self::Blocks { size, .. } => *size,
-        }
     }
 }

@@ -148,6 +148,7 @@ impl World {
         let names = &mut self.oracle.names;
         match &known.operation {
             CdcOperation::MakeDirectory { .. } => Err("making a directory needs no lock".into()),
+            CdcOperation::SetAside { .. } => Err("an old version changes no name".into()),
             CdcOperation::RemoveDirectory { entry } => names.remove_directory(entry),
             CdcOperation::UndeleteDirectory { entry, inode, .. } => {
                 self.oracle.created.remove(inode);
@@ -242,6 +243,7 @@ fn needs_decision(operation: &CdcOperation) -> bool {
         | CdcOperation::RemoveDirectory { .. }
         | CdcOperation::UndeleteDirectory { .. } => true,
         CdcOperation::Link { .. } => true,
+        CdcOperation::SetAside { .. } => false,
         CdcOperation::Rename { source, target, .. } => source != target,
     }
 }
@@ -255,7 +257,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
             | ReleaseAction::KeepLinked
             | ReleaseAction::RemoveMoved
             | ReleaseAction::RemoveDeleted => true,
-            ReleaseAction::Keep => false,
+            ReleaseAction::Keep | ReleaseAction::SetAside { .. } => false,
         },
         ShardChange::SettleDirectory(SettleDirectory { outcome, .. }) => match outcome {
             DirectoryOutcome::Removed => !undelete,
@@ -271,6 +273,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::DetachDirectory { .. }
         | ShardChange::ReviveDirectory { .. }
         | ShardChange::AddReference(_)
+        | ShardChange::SettleAbandoned(_)
         | ShardChange::LockVersion { .. } => false,
         // No steps.
         ShardChange::CreateTransient { .. }
@@ -311,7 +314,12 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::DropReference(_)
         | ShardChange::ReportReferences(_)
         | ShardChange::AssignToHdd(_)
-        | ShardChange::LockName(_)
+        | ShardChange::SetLocks(_)
+        | ShardChange::Commit(_)
+        | ShardChange::SaveDraft(_)
+        | ShardChange::RenewDraft(_)
+        | ShardChange::EndDraft(_)
+        | ShardChange::WatchFiles(_)
         | ShardChange::SettleReferences(_)
         | ShardChange::FinishHeal { .. } => false,
     }

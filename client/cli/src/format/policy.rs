@@ -1,6 +1,6 @@
 //! Reads and prints policies.
 
-use eggs_proto::{ExtentPolicy, ExtentRow, Policy, PolicyKind, Scheme};
+use eggs_proto::{EditPolicy, ExtentPolicy, ExtentRow, Policy, PolicyKind, Scheme};
 
 use super::size::{parse_size, show_size};
 use super::time::{parse_span, show_span};
@@ -21,7 +21,7 @@ pub enum PolicyName {
     Inline,
     /// When files move from flash to hard disks.
     Hdd,
-    /// Whether mounts let programs change files.
+    /// How mounts let programs change files.
     Edit,
 }
 
@@ -42,10 +42,12 @@ impl From<PolicyName> for PolicyKind {
 /// The value of the policy `edit`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum EditState {
-    /// A change makes a new version.
-    On,
-    /// A change fails, unless the mount has --edit.
+    /// Files can only be replaced as a whole.
     Off,
+    /// Files can also grow. This is the default.
+    Append,
+    /// Programs can also overwrite stored bytes.
+    On,
 }
 
 /// Rows of an extent policy.
@@ -106,8 +108,10 @@ pub(crate) fn policy_of(value: PolicyValue) -> Result<Policy, String> {
         PolicyValue::Hdd { after } => Policy::Age(eggs_proto::AgePolicy {
             hdd_after_ms: after.0,
         }),
-        PolicyValue::Edit { state } => Policy::Edit(eggs_proto::EditPolicy {
-            allowed: state == EditState::On,
+        PolicyValue::Edit { state } => Policy::Edit(match state {
+            EditState::Off => EditPolicy::Off,
+            EditState::Append => EditPolicy::Append,
+            EditState::On => EditPolicy::On,
         }),
         PolicyValue::Inline { size } => Policy::Inline(eggs_proto::InlinePolicy {
             inline_bytes_max: narrow(size)?,
@@ -147,7 +151,9 @@ pub(crate) fn show(policy: &Policy) -> (&'static str, String) {
                 format!("after {}", show_span(ms))
             }),
         ),
-        Policy::Edit(policy) => ("edit", if policy.allowed { "on" } else { "off" }.to_owned()),
+        Policy::Edit(EditPolicy::Off) => ("edit", "off".to_owned()),
+        Policy::Edit(EditPolicy::Append) => ("edit", "append".to_owned()),
+        Policy::Edit(EditPolicy::On) => ("edit", "on".to_owned()),
         Policy::Inline(policy) => (
             "inline",
             format!("up to {}", show_size(policy.inline_bytes_max.into())),
@@ -188,7 +194,7 @@ mod tests {
                 "stripe: 1M",
                 "inline: up to 4K",
                 "hdd: not by age",
-                "edit: off",
+                "edit: append",
             ]
         );
     }

@@ -66,7 +66,8 @@ pub(crate) async fn find(
         .versions_at(path.as_bytes(), time)
         .await
         .map_err(failed)?;
-    let Some(inode) = versions.at(time) else {
+    let draft = versions.set_aside_at(time).map(|draft| draft.inode);
+    let Some(inode) = draft.or(versions.at(time)) else {
         let sentence = format!(
             "cannot read {}: nothing had that name at {}; see `eggscli history`",
             show(path),

@@ -88,21 +88,20 @@ async fn file(
     }
     let mut writer = context.client.create(dir, like(there), &name.to_string());
     let copied = async {
+        // One reader for all steps, so that they copy one version.
+        let reader = context.client.open(inode).await?;
+        let size = reader.size();
         // A step ends with an extent, because only whole extents are shared.
-        let is_large = there.size > STEP_BYTES;
-        let extents = if is_large {
+        let extents = if size > STEP_BYTES {
             context.client.extents(inode).await?
         } else {
             Vec::new()
         };
-        for end in extents
-            .iter()
-            .map(|extent| extent.offset)
-            .chain([there.size])
-        {
+        let starts = extents.iter().map(|extent| extent.offset);
+        for end in starts.filter(|start| *start < size).chain([size]) {
             let done = writer.len();
-            if end - done >= STEP_BYTES || end == there.size {
-                writer.append_from(inode, done..end).await?;
+            if end >= done + STEP_BYTES || end == size {
+                writer.append_from(&reader, done..end).await?;
                 add(end - done);
             }
         }

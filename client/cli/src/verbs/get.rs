@@ -8,7 +8,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use eggs_client::{FileReader, Resolved};
-use eggs_proto::Attributes;
+use eggs_proto::{Attributes, ContentStamp};
 use serde_json::json;
 
 use super::cat::{self, READ_BYTES};
@@ -41,7 +41,7 @@ pub(crate) async fn run(
     let target = target(local, &found);
     let progress = copy_bar(show(path), Some(reader.size()));
     let add = |bytes| progress.inc(bytes);
-    let copy = LocalCopy::to_what_is_there(&target, &found.attributes)?;
+    let copy = LocalCopy::to_what_is_there(&target, &as_opened(found.attributes, &reader))?;
     copy_file(&reader, &show(path), copy, add).await?;
     drop(progress);
     if context.format == OutputFormat::Json {
@@ -49,6 +49,16 @@ pub(crate) async fn run(
     }
     output.finish()?;
     Ok(ExitStatus::Fine)
+}
+
+/// The attributes with the content that the reader has. The file may have changed in between.
+pub(crate) fn as_opened(attributes: Attributes, reader: &FileReader) -> Attributes {
+    let ContentStamp { version, size } = reader.content();
+    Attributes {
+        version,
+        size,
+        ..attributes
+    }
 }
 
 /// Copies a file to the local disk. Calls `add` with the number of written bytes.

@@ -179,7 +179,7 @@ async fn file(
     }
     let reader = context.client.open(inode).await.map_err(failed)?;
     let add = |bytes| copy.add(bytes);
-    let local = LocalCopy::replacing(&target, &attributes)?;
+    let local = LocalCopy::replacing(&target, &get::as_opened(attributes, &reader))?;
     get::copy_file(&reader, &shown, local, add).await?;
     Ok(CopyResult::Yes(reader.size()))
 }

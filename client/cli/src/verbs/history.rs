@@ -3,7 +3,7 @@
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 
-use eggs_client::{Client, ClientError};
+use eggs_client::{Client, ClientError, Versions, was_shown};
 use eggs_proto::shard::Snapshot;
 use eggs_proto::{Attributes, InodeId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -31,21 +31,15 @@ struct VersionRow {
     attributes: Option<Attributes>,
     state: &'static str,
     owned: bool,
+    /// False for a draft that was set aside.
+    shown: bool,
 }
 
 pub(crate) async fn run(context: &VerbContext, path: &OsStr) -> Result<ExitStatus, VerbFailure> {
     let failed = |error| VerbFailure::remote("show the history of", show(path), &error);
     let client = &context.client;
     let versions = client.versions(path.as_bytes()).await.map_err(failed)?;
-    let mut rows: Vec<VersionRow> = versions.old.iter().map(VersionRow::old).collect();
-    rows.extend(versions.current.map(|dentry| VersionRow {
-        created: dentry.created,
-        removed: None,
-        inode: dentry.inode,
-        attributes: dentry.attributes,
-        state: "current",
-        owned: true,
-    }));
+    let rows = rows(&versions);
     if rows.is_empty() {
         let sentence = format!("cannot show the history of {}: it has none", show(path));
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
@@ -65,6 +59,25 @@ pub(crate) async fn run(context: &VerbContext, path: &OsStr) -> Result<ExitStatu
     Ok(ExitStatus::Fine)
 }
 
+/// The versions, the oldest first.
+fn rows(versions: &Versions) -> Vec<VersionRow> {
+    let old = versions.old.iter().map(|old| VersionRow {
+        created: versions.began(old),
+        ..VersionRow::old(old)
+    });
+    let current = versions.current.zip(versions.current_since());
+    let current = current.map(|(dentry, created)| VersionRow {
+        created,
+        removed: None,
+        inode: dentry.inode,
+        attributes: dentry.attributes,
+        state: "current",
+        owned: true,
+        shown: true,
+    });
+    old.chain(current).collect()
+}
+
 impl VersionRow {
     fn old(snapshot: &Snapshot) -> Self {
         Self {
@@ -74,6 +87,7 @@ impl VersionRow {
             attributes: None,
             state: state(snapshot),
             owned: snapshot.owned,
+            shown: was_shown(snapshot),
         }
     }
 
@@ -96,6 +110,7 @@ impl VersionRow {
             "size": self.attributes.map(|attributes| attributes.size),
             "inode": self.inode.to_string(),
             "owned": self.owned,
+            "shown": self.shown,
             "collecting": self.state == "being collected",
             "state": self.state,
         })

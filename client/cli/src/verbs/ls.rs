@@ -238,6 +238,9 @@ fn as_json(line: &ListLine) -> Value {
 /// Adds attributes, in the format of all JSON output.
 pub(crate) fn add_attributes(value: &mut Value, attributes: &Attributes) {
     value["size"] = attributes.size.into();
+    if attributes.inode.kind() == InodeKind::File {
+        value["version"] = attributes.version.to_string().into();
+    }
     value["physical_bytes"] = attributes.physical_bytes.into();
     value["links"] = attributes.links.into();
     value["mode"] = format!("{:04o}", attributes.mode & MODE_MASK).into();

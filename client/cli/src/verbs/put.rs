@@ -285,7 +285,8 @@ impl<F: FnMut(u64)> FileUpload<'_, F> {
             stored.push(kept.map_err(|error| self.not_written(&error))?);
         }
         for part in stored {
-            let appended = writer.append_from(part, 0..parts.bytes).await;
+            let part = parts.reader(part);
+            let appended = writer.append_from(&part, 0..parts.bytes).await;
             appended.map_err(|error| self.not_written(&error))?;
         }
         Ok(continued)

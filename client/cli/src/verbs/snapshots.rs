@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 
+use eggs_client::was_shown;
 use eggs_proto::LIST_ENTRIES_MAX;
 use eggs_proto::shard::Snapshot;
 use serde_json::{Value, json};
@@ -29,7 +30,7 @@ pub(crate) async fn run(context: &VerbContext, path: &OsStr) -> Result<ExitStatu
             break;
         }
     }
-    all.sort_by(|a, b| (&a.key.name, a.key.created).cmp(&(&b.key.name, b.key.created)));
+    all.sort_by(|a, b| (&a.key.name, a.removed).cmp(&(&b.key.name, b.removed)));
     let mut output = VerbOutput::new();
     match context.format {
         OutputFormat::Json => output.json(&all.iter().map(as_json).collect())?,
@@ -44,6 +45,7 @@ pub(crate) async fn run(context: &VerbContext, path: &OsStr) -> Result<ExitStatu
 pub(super) fn state(snapshot: &Snapshot) -> &'static str {
     match (snapshot.collecting, snapshot.owned) {
         (true, _) => "being collected",
+        (false, true) if !was_shown(snapshot) => "kept, never shown",
         (false, true) => "kept",
         (false, false) => "moved away",
     }
@@ -75,6 +77,7 @@ fn as_json(one: &Snapshot) -> Value {
         "removed_ms": one.removed.0,
         "inode": one.inode.to_string(),
         "owned": one.owned,
+        "shown": was_shown(one),
         "state": state(one),
     })
 }

@@ -108,6 +108,9 @@ fn as_lines(
         ("atime", show_precise(a.atime)),
         ("created", show_precise(a.created)),
     ];
+    if inode.kind() == InodeKind::File {
+        facts.push(("version", a.version.to_string()));
+    }
     if let Some(target) = &details.target {
         facts.push(("target", String::from_utf8_lossy(target).into_owned()));
     }

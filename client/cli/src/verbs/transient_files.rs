@@ -1,4 +1,4 @@
-//! `transient-files`: lists files that are being written, on all shards.
+//! `transient-files`: lists files that are being written and drafts, on all shards.
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::shard::{ShardQuery, ShardReply, TransientInfo};
@@ -67,8 +67,24 @@ fn left(info: &TransientInfo, now: Time) -> String {
     }
 }
 
+/// A draft is durable. At its deadline it gets its name or becomes an old version.
+fn state(info: &TransientInfo) -> &'static str {
+    match info.draft {
+        Some(_) => "draft",
+        None => "transient",
+    }
+}
+
+/// The name that the file is meant to get.
+fn name(info: &TransientInfo) -> String {
+    match &info.draft {
+        Some(place) => place.name.to_string(),
+        None => info.note.clone(),
+    }
+}
+
 fn as_lines(all: &[FoundTransient]) -> Vec<String> {
-    let heading = ["INODE", "SHARD", "SIZE", "TIME LEFT", "NAME"]
+    let heading = ["INODE", "SHARD", "SIZE", "TIME LEFT", "STATE", "NAME"]
         .map(String::from)
         .to_vec();
     let row = |(info, now): &FoundTransient| {
@@ -77,7 +93,8 @@ fn as_lines(all: &[FoundTransient]) -> Vec<String> {
             info.file.shard().to_string(),
             show_size(info.size),
             left(info, *now),
-            info.note
+            state(info).to_owned(),
+            name(info)
                 .chars()
                 .map(|c| if c.is_control() { '?' } else { c })
                 .collect(),
@@ -94,6 +111,7 @@ fn as_lines(all: &[FoundTransient]) -> Vec<String> {
             right,
             right,
             ColumnAlign::Left,
+            ColumnAlign::Left,
         ],
         &rows,
     )
@@ -105,6 +123,8 @@ fn as_json((info, now): &FoundTransient) -> Value {
         "shard": info.file.shard().0,
         "size": info.size,
         "ms_left": info.deadline.ms_since(*now),
-        "note": info.note,
+        "state": state(info),
+        "note": name(info),
+        "directory": info.draft.as_ref().map(|place| place.dir.to_string()),
     })
 }

@@ -124,14 +124,13 @@ fn tree(versions: &Versions, options: &UndeleteOptions) -> Option<InodeId> {
     meant.then_some(current)
 }
 
-/// Chooses the version to restore.
+/// Chooses the version to restore. Without a time, it is the one that was removed last.
 fn choose(versions: &Versions, at: Option<Time>, since: Option<Time>) -> Option<&Snapshot> {
-    let kept = |old: &&Snapshot| old.owned && !old.collecting;
-    let meant = |old: &&Snapshot| {
-        let held = at.is_none_or(|time| old.key.created <= time && time < old.removed);
-        held && since.is_none_or(|since| old.removed >= since)
+    let chosen = match at {
+        None => versions.newest_kept(),
+        Some(time) => versions.set_aside_at(time).or(versions.old_at(time)),
     };
-    versions.old.iter().rev().filter(kept).find(meant)
+    chosen.filter(|old| old.owned && !old.collecting && Some(old.removed) >= since)
 }
 
 fn nothing(path: &OsStr, versions: &Versions) -> VerbFailure {
@@ -313,6 +312,16 @@ mod tests {
         all.old[2].collecting = true;
         all.old[1].owned = false;
         assert_eq!(chosen(&all, None, None), Some(1));
+    }
+
+    #[test]
+    fn a_draft_comes_back_if_it_is_the_newest_or_its_time_is_given() {
+        let all = versions(&[(1, 5), (7, 7)], Some(InodeId::ROOT));
+        assert_eq!(chosen(&all, None, None), Some(7));
+        let all = versions(&[(7, 7), (1, 9)], None);
+        assert_eq!(chosen(&all, None, None), Some(1));
+        assert_eq!(chosen(&all, Some(7), None), Some(7));
+        assert_eq!(chosen(&all, Some(8), None), Some(1));
     }
 
     #[test]

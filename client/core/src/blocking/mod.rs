@@ -36,7 +36,7 @@
 //! check. The client asks it every [`CHECK_PAUSE`] and gives the call up when it says so.
 //!
 //! A process made by fork(2) has none of its parent's threads. There a client connects once more,
-//! and a reader opens the same inode once more, at the first call. A writer stays with the process
+//! and a reader opens the same content again, at the first call. A writer stays with the process
 //! that made it: [`BlockingError::Forked`].
 //!
 //! **Invariant:** a process never touches, and never drops, a runtime that another process made.

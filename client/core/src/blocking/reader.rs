@@ -3,7 +3,7 @@
 use std::io::{self, Read, Seek, SeekFrom};
 use std::sync::Arc;
 
-use eggs_proto::InodeId;
+use eggs_proto::{ContentStamp, InodeId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::client::BlockingClient;
@@ -16,7 +16,7 @@ use crate::read::FileReader;
 /// Files opened at the same time.
 const OPENS_IN_FLIGHT: usize = 64;
 
-/// An open file with a position. Its content never changes, even if another file replaces its name.
+/// An open file with a position. It keeps the content that the file had when it was opened.
 ///
 /// Sequential reads are read ahead. A [`std::io::BufReader`] around it saves calls, not requests.
 pub struct BlockingReader {
@@ -24,7 +24,7 @@ pub struct BlockingReader {
     reader: PerProcess<FileReader>,
     client: BlockingClient,
     inode: InodeId,
-    size: u64,
+    content: ContentStamp,
     position: u64,
 }
 
@@ -72,7 +72,7 @@ impl BlockingReader {
         Self {
             client: client.clone(),
             inode: reader.inode(),
-            size: reader.size(),
+            content: reader.content(),
             position: 0,
             reader: PerProcess::new(reader),
         }
@@ -80,7 +80,7 @@ impl BlockingReader {
 
     /// Bytes of the file.
     pub const fn size(&self) -> u64 {
-        self.size
+        self.content.size
     }
 
     /// The file.
@@ -104,7 +104,7 @@ impl BlockingReader {
     pub(super) fn current(&self) -> Result<Arc<FileReader>, BlockingError> {
         let open = || {
             self.client
-                .wait(async |client| client.open(self.inode).await)
+                .wait(async |client| Ok(client.reader(self.inode, None, self.content)))
         };
         self.reader.get(open)
     }
@@ -123,7 +123,7 @@ impl Seek for BlockingReader {
         let position = match to {
             SeekFrom::Start(offset) => Some(offset),
             SeekFrom::Current(by) => self.position.checked_add_signed(by),
-            SeekFrom::End(by) => self.size.checked_add_signed(by),
+            SeekFrom::End(by) => self.content.size.checked_add_signed(by),
         };
         let outside = || io::Error::new(io::ErrorKind::InvalidInput, "a seek before the file");
         self.position = position.ok_or_else(outside)?;

@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use eggs_proto::shard::{PublishTarget, Replace};
-use eggs_proto::{Attributes, InodeId, InodeKind, Name, NewAttributes, Refusal};
+use eggs_proto::{AttributeChange, Attributes, InodeId, InodeKind, Name, NewAttributes, Refusal};
 
 use super::client::{BlockingClient, own_attributes};
 use super::error::BlockingError;
@@ -13,6 +13,9 @@ use crate::error::{ClientError, ClosedReason};
 use crate::path::FollowLast;
 use crate::write::{FileWriter, Publication};
 
+/// A writer appends when it has this many bytes.
+const APPEND_BYTES: usize = 16 << 20;
+
 /// What to do with an existing file of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {
@@ -20,8 +23,8 @@ pub enum OpenMode {
     Replace,
     /// Fail with `Exists`, at once or when the new file is published.
     New,
-    /// Append to it: the new file starts with the old content. Fails if another client replaced the
-    /// file meanwhile, so no append is lost.
+    /// Append to it, beside other writers. It keeps its inode. The bytes arrive in one piece when
+    /// the writer is published, or after each 16 MiB. Those of one call are never split.
     Append,
 }
 
@@ -30,10 +33,84 @@ pub enum OpenMode {
 pub struct BlockingWriter {
     /// Must be dropped before the client, because it uses the client's runtime. `None` after an
     /// error, because the file may contain a part of the data.
-    writer: Option<ProcessBound<FileWriter>>,
+    writer: Option<ProcessBound<WrittenFile>>,
     client: BlockingClient,
-    target: PublishTarget,
+}
+
+/// Where the bytes go.
+enum WrittenFile {
+    New(Box<FileWriter>, Publication),
+    Growing(GrowingFile),
+}
+
+/// A file that is appended to.
+struct GrowingFile {
+    client: Client,
+    /// `old` is the file as it was last seen.
+    place: Place,
     attributes: NewAttributes,
+    unsent: Vec<u8>,
+}
+
+impl GrowingFile {
+    /// Appends the unsent bytes. Creates the file first, or joins that of another client.
+    async fn send(&mut self) -> Result<InodeId, ClientError> {
+        let (client, Place { dir, name, old }) = (&self.client, &mut self.place);
+        let file = match old {
+            Some(old) => old.inode,
+            None => {
+                let mut empty = client.create(*dir, self.attributes, "");
+                match empty
+                    .link(name, Replace::Never, AttributeChange::default())
+                    .await
+                {
+                    Err(ClientError::Refused(Refusal::Exists)) => {
+                        client.lookup(*dir, name).await?.inode
+                    }
+                    linked => linked?.inode,
+                }
+            }
+        };
+        if !self.unsent.is_empty() {
+            *old = Some(
+                client
+                    .append(*dir, file, &std::mem::take(&mut self.unsent))
+                    .await?,
+            );
+        }
+        Ok(file)
+    }
+}
+
+impl WrittenFile {
+    fn len(&self) -> u64 {
+        match self {
+            Self::New(writer, _) => writer.len(),
+            Self::Growing(file) => {
+                file.place.old.map_or(0, |old| old.size) + file.unsent.len() as u64
+            }
+        }
+    }
+
+    async fn write(&mut self, bytes: &[u8]) -> Result<(), ClientError> {
+        match self {
+            Self::New(writer, _) => writer.write(bytes).await,
+            Self::Growing(file) => {
+                file.unsent.extend_from_slice(bytes);
+                if file.unsent.len() >= APPEND_BYTES {
+                    file.send().await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    async fn publish(&mut self) -> Result<InodeId, ClientError> {
+        match self {
+            Self::New(writer, publication) => Ok(writer.publish(publication.clone()).await?.inode),
+            Self::Growing(file) => file.send().await,
+        }
+    }
 }
 
 impl BlockingClient {
@@ -45,13 +122,31 @@ impl BlockingClient {
         mode: u32,
     ) -> Result<BlockingWriter, BlockingError> {
         let path = path.as_ref();
-        let (writer, target, attributes) =
-            self.wait(async |client| begin(client, path, open, mode).await)?;
+        let writer = self.wait(async |client| {
+            let place = place_of(client, path).await?;
+            let attributes = place.attributes(mode);
+            let replace = match (open, place.old) {
+                (OpenMode::New, Some(_)) => return Err(Refusal::Exists.into()),
+                (OpenMode::New, None) => Replace::Never,
+                (OpenMode::Replace, _) => Replace::Files,
+                (OpenMode::Append, _) => {
+                    return Ok(WrittenFile::Growing(GrowingFile {
+                        client: client.clone(),
+                        place,
+                        attributes,
+                        unsent: Vec::new(),
+                    }));
+                }
+            };
+            let writer = client.create(place.dir, attributes, &String::from_utf8_lossy(path));
+            Ok(WrittenFile::New(
+                Box::new(writer),
+                place.publication(replace, attributes),
+            ))
+        })?;
         Ok(BlockingWriter {
             writer: Some(ProcessBound::new(writer)),
             client: self.clone(),
-            target,
-            attributes,
         })
     }
 
@@ -64,22 +159,16 @@ impl BlockingClient {
     ) -> Result<(), BlockingError> {
         self.wait(async |client| {
             let from = client.resolve(source, FollowLast::Yes).await?;
-            let mode = from.attributes.mode;
-            let begun = begin(client, target.as_ref(), OpenMode::Replace, mode).await?;
-            let (mut writer, target, attributes) = begun;
-            let whole = 0..from.attributes.size;
-            writer.append_from(from.inode, whole).await?;
-            writer.publish(published(target, attributes)).await?;
+            let place = place_of(client, target.as_ref()).await?;
+            let attributes = place.attributes(from.attributes.mode);
+            let mut writer = client.create(place.dir, attributes, &place.name.to_string());
+            let from = client.open(from.inode).await?;
+            writer.append_from(&from, 0..from.size()).await?;
+            writer
+                .publish(place.publication(Replace::Files, attributes))
+                .await?;
             Ok(())
         })
-    }
-}
-
-const fn published(target: PublishTarget, attributes: NewAttributes) -> Publication {
-    Publication {
-        target,
-        attributes,
-        ctime: None,
     }
 }
 
@@ -88,6 +177,23 @@ struct Place {
     dir: InodeId,
     name: Name,
     old: Option<Attributes>,
+}
+
+impl Place {
+    /// Those of the old file, or else those of a new one with these permissions.
+    fn attributes(&self, mode: u32) -> NewAttributes {
+        self.old
+            .map_or_else(|| own_attributes(mode), kept_attributes)
+    }
+
+    fn publication(self, replace: Replace, attributes: NewAttributes) -> Publication {
+        let Self { dir, name, .. } = self;
+        Publication {
+            target: PublishTarget::Name { dir, name, replace },
+            attributes,
+            ctime: None,
+        }
+    }
 }
 
 /// Follows symlinks to a file, as open(2) does.
@@ -125,34 +231,6 @@ async fn place_of(client: &Client, path: &[u8]) -> Result<Place, ClientError> {
     Ok(place)
 }
 
-async fn begin(
-    client: &Client,
-    path: &[u8],
-    open: OpenMode,
-    mode: u32,
-) -> Result<(FileWriter, PublishTarget, NewAttributes), ClientError> {
-    let Place { dir, name, old } = place_of(client, path).await?;
-    let attributes = old.map_or_else(|| own_attributes(mode), kept_attributes);
-    let mut writer = client.create(dir, attributes, &String::from_utf8_lossy(path));
-    let target = match (open, old) {
-        (OpenMode::New, Some(_)) => return Err(Refusal::Exists.into()),
-        (OpenMode::New | OpenMode::Append, None) => {
-            let replace = Replace::Never;
-            PublishTarget::Name { dir, name, replace }
-        }
-        (OpenMode::Replace, _) => {
-            let replace = Replace::Files;
-            PublishTarget::Name { dir, name, replace }
-        }
-        (OpenMode::Append, Some(old)) => {
-            let of = old.inode;
-            writer.append_from(of, 0..old.size).await?;
-            PublishTarget::Version { dir, name, of }
-        }
-    };
-    Ok((writer, target, attributes))
-}
-
 /// The new file keeps the owner and the permissions of the old one.
 const fn kept_attributes(old: Attributes) -> NewAttributes {
     NewAttributes {
@@ -168,7 +246,7 @@ impl BlockingWriter {
     /// Number of bytes so far. 0 after an error.
     pub fn len(&self) -> u64 {
         let writer = self.writer.as_ref().and_then(ProcessBound::get);
-        writer.map_or(0, FileWriter::len)
+        writer.map_or(0, WrittenFile::len)
     }
 
     /// Whether there are no bytes so far.
@@ -189,16 +267,14 @@ impl BlockingWriter {
     /// Uploads the rest, and makes the complete file visible to all clients.
     pub fn publish(mut self) -> Result<InodeId, BlockingError> {
         let connection = self.client.connection()?;
-        let publication = published(self.target.clone(), self.attributes);
         let writer = open_writer(&mut self.writer)?;
-        let linked = connection.wait(writer.publish(publication))?;
-        Ok(linked.inode)
+        connection.wait(writer.publish())
     }
 }
 
 fn open_writer(
-    writer: &mut Option<ProcessBound<FileWriter>>,
-) -> Result<&mut FileWriter, BlockingError> {
+    writer: &mut Option<ProcessBound<WrittenFile>>,
+) -> Result<&mut WrittenFile, BlockingError> {
     let scrapped = ClientError::Closed(ClosedReason::Scrapped);
     let writer = writer.as_mut().ok_or(scrapped)?;
     writer.get_mut().ok_or(BlockingError::Forked)

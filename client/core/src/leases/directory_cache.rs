@@ -239,6 +239,12 @@ impl DirectoryCache {
         }
     }
 
+    /// Returns for how long no other client changes a directory.
+    pub(crate) fn lease_left(&self, now: Duration, dir: InodeId) -> Duration {
+        let until = self.directories.get(&dir).map(|known| known.until);
+        until.unwrap_or_default().saturating_sub(now)
+    }
+
     /// Returns the attributes of a directory, including all finished changes of this client.
     pub(crate) fn attributes(&self, now: Duration, dir: InodeId) -> Option<Attributes> {
         let directory = self.directories.get(&dir)?;

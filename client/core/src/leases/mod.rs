@@ -15,9 +15,9 @@ use std::time::Duration;
 use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    AddName, CreateFile, CreateSymlink, Dentry, LeaseRequest, NewDentry, Publish, PublishTarget,
-    RenameDentry, ShardCall, ShardChange, ShardReply, ShardRequest, Touched, UndeleteFile,
-    UnlinkFile,
+    AddName, CreateFile, CreateSymlink, Dentry, EndDraft, LeaseRequest, NewDentry, Publish,
+    PublishTarget, RenameDentry, ShardCall, ShardChange, ShardReply, ShardRequest, Touched,
+    UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{Attributes, InodeId, Name, Time};
 use parking_lot::Mutex;
@@ -161,10 +161,13 @@ impl Drop for PendingChange<'_> {
 fn names(change: &ShardChange) -> Vec<Name> {
     match change {
         ShardChange::Publish(Publish { target, .. }) => match target {
-            PublishTarget::Name { name, .. }
-            | PublishTarget::Version { name, .. }
-            | PublishTarget::Content { name, .. } => vec![name.clone()],
+            PublishTarget::Name { name, .. } | PublishTarget::Version { name, .. } => {
+                vec![name.clone()]
+            }
         },
+        ShardChange::EndDraft(EndDraft { new_name, .. }) => {
+            new_name.iter().map(|place| place.name.clone()).collect()
+        }
         ShardChange::CreateFile(CreateFile { name, .. })
         | ShardChange::Symlink(CreateSymlink { name, .. })
         | ShardChange::Unlink(UnlinkFile { name, .. })
@@ -177,9 +180,20 @@ fn names(change: &ShardChange) -> Vec<Name> {
     }
 }
 
+impl crate::Client {
+    /// Returns for how long no other client can change the names or attributes of a directory. An
+    /// answer that this client gets after the call stays true that long, but for its own changes.
+    pub fn lease_left(&self, dir: InodeId) -> Duration {
+        self.inner.leases.0.lock().cache.lease_left(now(), dir)
+    }
+}
+
 impl Inner {
     /// Registers a change before it is sent. Returns `None` if it affects no directory.
     pub(crate) fn begin_change(&self, change: &ShardChange) -> Option<PendingChange<'_>> {
+        if let ShardChange::SaveDraft(_) | ShardChange::RenewDraft(_) = change {
+            return None; // no name changes before the draft ends
+        }
         let names = names(change);
         let (part, obscure) = match Touched::by(change) {
             Touched::None => return None,
@@ -218,6 +232,7 @@ impl Inner {
                 (vec![part(source), part(target)], Some(target))
             }
             CdcOperation::Link { target, .. } => (vec![part(target)], None),
+            CdcOperation::SetAside { place, .. } => (vec![part(place)], None),
         };
         let gone = removed.map_or(RemovedDirectory::None, |entry| {
             let state = self.leases.0.lock();

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::shard::{Lease, LeasedName, LeasedNames, Touched};
 use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, Name, ShardId, Time};
-use eggs_shard::leases::{Fate, Leases, Reign, Turn};
+use eggs_shard::leader::{Fate, Leases, Reign, Turn};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
@@ -156,6 +156,7 @@ impl World {
         let time = FileTime::from(self.changed);
         Attributes {
             inode: DIR,
+            version: DIR,
             size: self.truth.len() as u64,
             physical_bytes: 0,
             links: 1,

@@ -2,7 +2,7 @@
 
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{Cookie, Extent, InodeId};
+use eggs_proto::{ContentStamp, Cookie, Extent, InodeId};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
@@ -16,6 +16,17 @@ pub(crate) const EXTENTS_LIMIT: u32 = 64;
 pub(crate) struct ExtentPage {
     pub(crate) extents: Vec<Extent>,
     pub(crate) more: bool,
+    pub(crate) content: ContentStamp,
+}
+
+/// The content whose extents are wanted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ExtentSource {
+    pub(crate) file: InodeId,
+    /// Of a transient file.
+    pub(crate) cookie: Option<Cookie>,
+    /// `None` for the current one.
+    pub(crate) version: Option<InodeId>,
 }
 
 impl Client {
@@ -23,10 +34,20 @@ impl Client {
     pub async fn extents(&self, file: InodeId) -> Result<Vec<Extent>, ClientError> {
         let deadline = self.deadline();
         let mut all: Vec<Extent> = Vec::new();
+        let mut source = ExtentSource {
+            file,
+            cookie: None,
+            version: None,
+        };
         loop {
             let offset = all.last().map_or(0, Extent::end);
-            let page = self.inner.extents(file, None, offset, deadline).await?;
+            let page = self.inner.extents(source, offset, deadline).await?;
+            source.version = Some(page.content.version);
             let nothing_new = page.extents.is_empty();
+            if let Some(first) = page.extents.first() {
+                // An append may have merged the last ones meanwhile.
+                all.truncate(all.partition_point(|known| known.offset < first.offset));
+            }
             all.extend(page.extents);
             if nothing_new || !page.more {
                 return Ok(all);
@@ -38,8 +59,11 @@ impl Client {
 impl Inner {
     pub(crate) async fn extents(
         &self,
-        file: InodeId,
-        cookie: Option<Cookie>,
+        ExtentSource {
+            file,
+            cookie,
+            version,
+        }: ExtentSource,
         offset: u64,
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
@@ -48,11 +72,21 @@ impl Inner {
             offset,
             limit: EXTENTS_LIMIT,
             cookie,
+            version,
         };
         let reply = self.query(file.shard(), query, deadline).await?;
-        let ShardReply::Extents { extents, more } = reply else {
+        let ShardReply::Extents {
+            extents,
+            more,
+            content,
+        } = reply
+        else {
             return Err(unexpected(file.shard()));
         };
-        Ok(ExtentPage { extents, more })
+        Ok(ExtentPage {
+            extents,
+            more,
+            content,
+        })
     }
 }

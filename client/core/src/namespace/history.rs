@@ -11,7 +11,8 @@ use crate::raw::shard::unexpected;
 const VERSIONS_MAX: usize = 1 << 16;
 
 impl Client {
-    /// Returns the old versions of a name, oldest first. The directory itself may be removed.
+    /// Returns the old versions of a name, in the order of their removal. The directory itself may
+    /// be removed.
     ///
     /// If there are more than 65,536 versions, it returns about that many, the oldest ones.
     pub async fn history(&self, dir: InodeId, name: &Name) -> Result<Vec<Snapshot>, ClientError> {
@@ -40,15 +41,22 @@ impl Client {
             let ended = versions.len() - before < seen || !more || versions.len() >= VERSIONS_MAX;
             match versions.last() {
                 Some(last) if !ended => after = last.key.clone(),
-                Some(_) | None => return Ok(versions),
+                Some(_) | None => break,
             }
         }
+        versions.sort_by_key(|version| version.removed);
+        Ok(versions)
     }
 }
 
 /// Returns true if the version can be restored.
 pub(crate) fn is_kept(version: &Snapshot) -> bool {
     version.owned && !version.collecting
+}
+
+/// Returns false for a draft that was set aside, such as the file of a killed writer.
+pub fn was_shown(version: &Snapshot) -> bool {
+    version.key.created != version.removed
 }
 
 /// Returns true if the version had its name at this time.

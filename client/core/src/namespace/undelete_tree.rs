@@ -1,7 +1,8 @@
 //! Restoring whole trees.
 //!
 //! A removed directory has no entries, only old versions. So the client restores the directory
-//! first and then its content. For each free name it takes the newest version that can be restored.
+//! first and then its content. For each free name it takes the version that was removed last. It
+//! leaves out drafts that were set aside, because the tree never had them.
 //! It restores many names of one directory concurrently, and reports failures without stopping.
 //!
 //! **Invariant:** the client never replaces an existing name.
@@ -12,7 +13,7 @@ use eggs_proto::shard::{DirectoryCursor, Replace, Snapshot, SnapshotKey};
 use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, Time};
 use futures::stream::{self, StreamExt as _};
 
-use super::history::is_kept;
+use super::history::{is_kept, was_shown};
 use crate::client::Client;
 use crate::error::ClientError;
 
@@ -144,12 +145,17 @@ impl Client {
             after = page.snapshots.last().map(|last| last.key.clone());
             for version in page.snapshots {
                 let wanted = since.is_none_or(|since| version.removed >= since);
+                let wanted = wanted && was_shown(&version);
                 if !wanted || !is_kept(&version) || names.contains_key(&version.key.name) {
                     continue;
                 }
                 match inside.versions.last_mut() {
-                    // Versions of one name are adjacent, the newest last.
-                    Some(older) if older.key.name == version.key.name => *older = version,
+                    // Versions of one name are adjacent.
+                    Some(other) if other.key.name == version.key.name => {
+                        if version.removed >= other.removed {
+                            *other = version;
+                        }
+                    }
                     Some(_) | None => inside.versions.push(version),
                 }
             }

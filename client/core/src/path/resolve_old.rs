@@ -10,7 +10,7 @@ use eggs_proto::{InodeId, Name, Refusal, Time};
 use super::walk::{PathStep, PathWalk};
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::namespace::{held_at, is_kept};
+use crate::namespace::{held_at, is_kept, was_shown};
 
 /// A name in a directory that may be removed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,19 +28,49 @@ pub struct Versions {
     pub entry: OldEntry,
     /// The current version, if the name is taken.
     pub current: Option<Dentry>,
-    /// Old versions, oldest first.
+    /// Old versions, in the order of their removal.
     pub old: Vec<Snapshot>,
 }
 
 impl Versions {
-    /// Returns the inode that the name stood for at this time.
+    /// Returns the inode with the version that the name stood for at this time. That version may
+    /// have grown since.
     pub fn at(&self, time: Time) -> Option<InodeId> {
+        // A file keeps its dentry when its content is replaced, so an old version comes first.
         let now = self.current.filter(|dentry| dentry.created <= time);
-        let then = self.old.iter().rev().find(|old| held_at(old, time));
-        now.map(|dentry| dentry.inode).or(then.map(|old| old.inode))
+        let then = self.old_at(time).map(|old| old.inode);
+        then.or(now.map(|dentry| dentry.inode))
     }
 
-    /// Returns the newest old version that can be restored.
+    /// Returns the old version that had the name at this time.
+    pub fn old_at(&self, time: Time) -> Option<&Snapshot> {
+        self.old.iter().find(|old| held_at(old, time))
+    }
+
+    /// Returns the draft that was set aside at exactly this time.
+    pub fn set_aside_at(&self, time: Time) -> Option<&Snapshot> {
+        let mut drafts = self.old.iter().filter(|old| !was_shown(old));
+        drafts.find(|draft| draft.removed == time)
+    }
+
+    /// Returns when an old version got the name. Its dentry may have had other content before.
+    pub fn began(&self, version: &Snapshot) -> Time {
+        self.last_removal(version.key.created, version.removed)
+    }
+
+    /// Returns when the current version got the name.
+    pub fn current_since(&self) -> Option<Time> {
+        Some(self.last_removal(self.current?.created, Time(u64::MAX)))
+    }
+
+    /// Returns the last time before `end` at which a version lost the name, at least `start`.
+    fn last_removal(&self, start: Time, end: Time) -> Time {
+        let before = self.old.partition_point(|old| old.removed < end);
+        let last = self.old.iter().take(before).rfind(|old| was_shown(old));
+        last.map_or(start, |old| old.removed.max(start))
+    }
+
+    /// Returns the restorable version that was removed last.
     pub fn newest_kept(&self) -> Option<&Snapshot> {
         self.old.iter().rev().find(|old| is_kept(old))
     }

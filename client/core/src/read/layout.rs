@@ -1,7 +1,7 @@
 //! Cached extents of one open file.
 //!
-//! Content never changes, but healing and draining move blocks. So the client can drop or refresh
-//! what it knows.
+//! The bytes of a version never change. But healing and draining move blocks, and appends merge the
+//! last extents. So the client can drop or refresh what it knows.
 //!
 //! **Invariant:** the client refreshes a layout at most once per [`REFRESH_PAUSE`]. The old one is
 //! valid until the answer arrives.
@@ -11,12 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_cluster::Deadline;
-use eggs_proto::{Cookie, Extent, InodeId};
+use eggs_proto::Extent;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::client::Inner;
 use crate::error::ClientError;
+use crate::namespace::ExtentSource;
 
 /// Maximum number of cached extents per open file.
 const EXTENTS_MAX: usize = 4096;
@@ -27,17 +28,15 @@ const REFRESH_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(super) struct FileLayout {
-    file: InodeId,
-    cookie: Option<Cookie>,
+    pub(super) source: ExtentSource,
     known: Mutex<BTreeMap<u64, Arc<Extent>>>,
     refreshed: Mutex<Option<Instant>>,
 }
 
 impl FileLayout {
-    pub(super) fn new(file: InodeId, cookie: Option<Cookie>) -> Self {
+    pub(super) fn new(source: ExtentSource) -> Self {
         Self {
-            file,
-            cookie,
+            source,
             known: Mutex::default(),
             refreshed: Mutex::default(),
         }
@@ -47,6 +46,12 @@ impl FileLayout {
         let mut known = self.known.lock();
         if known.len() + extents.len() > EXTENTS_MAX {
             known.clear();
+        }
+        if let (Some(first), Some(last)) = (extents.first(), extents.last()) {
+            let covered = known.range(first.offset..last.end().max(first.offset));
+            for offset in covered.map(|(offset, _)| *offset).collect::<Vec<_>>() {
+                known.remove(&offset);
+            }
         }
         known.extend(
             extents
@@ -72,9 +77,9 @@ impl FileLayout {
         };
         let layout = self.clone();
         inner.runtime.clone().spawn(async move {
-            let (file, cookie) = (layout.file, layout.cookie);
+            let file = layout.source.file;
             let deadline = Deadline::after(REFRESH_TIMEOUT);
-            match inner.extents(file, cookie, offset, deadline).await {
+            match inner.extents(layout.source, offset, deadline).await {
                 Ok(page) => layout.remember(page.extents),
                 Err(error) => tracing::debug!(%file, %error, "cannot refresh the layout of a file"),
             }
@@ -100,12 +105,10 @@ impl FileLayout {
         if let Some(known) = self.find(offset) {
             return Ok(known);
         }
-        let page = inner
-            .extents(self.file, self.cookie, offset, deadline)
-            .await?;
+        let page = inner.extents(self.source, offset, deadline).await?;
         self.remember(page.extents);
         self.find(offset).ok_or(ClientError::Damaged {
-            file: self.file,
+            file: self.source.file,
             offset,
         })
     }
@@ -128,7 +131,11 @@ mod tests {
 
     #[test]
     fn many_reads_that_fail_look_once_in_a_while() {
-        let layout = FileLayout::new(InodeId::ROOT, None);
+        let layout = FileLayout::new(ExtentSource {
+            file: eggs_proto::InodeId::ROOT,
+            cookie: None,
+            version: None,
+        });
         let began = Instant::now();
         let tenth = Duration::from_millis(100);
         let looks = (0..301).filter(|n| layout.refresh_is_due(began + tenth * *n));

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use eggs_cluster::Deadline;
-use eggs_proto::{Cookie, Extent, ExtentBody, InodeId, InodeKind, PAGE_BYTES, Refusal};
+use eggs_proto::{
+    ContentStamp, Cookie, Extent, ExtentBody, InodeId, InodeKind, PAGE_BYTES, Refusal,
+};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::sleep;
@@ -18,6 +20,7 @@ use super::layout::FileLayout;
 use super::segments::{ReadaheadContext, ReadaheadSegments};
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::namespace::ExtentSource;
 use crate::reports::ExtentPosition;
 
 /// Number of extents to read concurrently for one call.
@@ -31,7 +34,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How often to fetch the layout again before reporting damage. Blocks may have moved.
 const RELOADS_MAX: u32 = 1;
 
-/// An open file. Tasks may share it and read concurrently; its content never changes.
+/// An open file. Tasks may share it and read concurrently. It keeps the content that the file had
+/// when it was opened, whatever other clients append or replace.
 ///
 /// The reader detects sequential access and reads ahead, up to 32 MiB. If a block service is slow
 /// or fails, it decodes the missing pages from other blocks.
@@ -58,6 +62,7 @@ struct FileSource {
     client: Client,
     file: InodeId,
     size: u64,
+    version: InodeId,
     layout: Arc<FileLayout>,
 }
 
@@ -66,6 +71,50 @@ impl Client {
     ///
     /// Fails with `NotFound` if it does not exist and with `IsDirectory` for a directory.
     pub async fn open(&self, file: InodeId) -> Result<Arc<FileReader>, ClientError> {
+        self.open_content(file, None, None).await
+    }
+
+    /// Opens one version of a file. Fails with `NoSnapshot` if it was replaced and is gone.
+    pub async fn open_version(
+        &self,
+        file: InodeId,
+        version: InodeId,
+    ) -> Result<Arc<FileReader>, ClientError> {
+        self.open_content(file, None, Some(version)).await
+    }
+
+    /// Returns a reader of content that the caller knows of, without a request. A draft needs its
+    /// cookie.
+    pub fn reader(
+        &self,
+        file: InodeId,
+        cookie: Option<Cookie>,
+        content: ContentStamp,
+    ) -> Arc<FileReader> {
+        let layout = FileLayout::new(ExtentSource {
+            file,
+            cookie,
+            version: Some(content.version),
+        });
+        let source = FileSource {
+            client: self.clone(),
+            file,
+            size: content.size,
+            version: content.version,
+            layout: Arc::new(layout),
+        };
+        Arc::new(FileReader {
+            source: Arc::new(source),
+            segments: ReadaheadSegments::default(),
+        })
+    }
+
+    pub(crate) async fn open_content(
+        &self,
+        file: InodeId,
+        cookie: Option<Cookie>,
+        version: Option<InodeId>,
+    ) -> Result<Arc<FileReader>, ClientError> {
         match file.kind() {
             InodeKind::File => {}
             InodeKind::Directory => return Err(Refusal::IsDirectory.into()),
@@ -73,36 +122,38 @@ impl Client {
                 return Err(Refusal::Invalid(eggs_proto::InvalidArgument::Kind).into());
             }
         }
-        let deadline = self.deadline();
-        let page = self.inner.extents(file, None, 0, deadline).await?;
-        let size = if page.more {
-            self.inner.stat(file, deadline).await?.size
-        } else {
-            page.extents.last().map_or(0, Extent::end)
+        let source = ExtentSource {
+            file,
+            cookie,
+            version,
         };
-        let layout = FileLayout::new(file, None);
-        layout.remember(page.extents);
-        Ok(Arc::new(FileReader::new(self, file, size, layout)))
+        let page = self.inner.extents(source, 0, self.deadline()).await?;
+        let reader = self.reader(file, cookie, page.content);
+        reader.source.layout.remember(page.extents);
+        Ok(reader)
     }
 }
 
 impl FileReader {
-    fn new(client: &Client, file: InodeId, size: u64, layout: FileLayout) -> Self {
-        let source = FileSource {
-            client: client.clone(),
-            file,
-            size,
-            layout: Arc::new(layout),
-        };
-        Self {
-            source: Arc::new(source),
+    /// Returns another reader of the same content, which reads ahead by itself.
+    #[must_use]
+    pub fn fork(&self) -> Arc<Self> {
+        Arc::new(Self {
+            source: self.source.clone(),
             segments: ReadaheadSegments::default(),
+        })
+    }
+
+    /// Identifies the bytes that this reader reads.
+    pub fn content(&self) -> ContentStamp {
+        ContentStamp {
+            version: self.source.version,
+            size: self.source.size,
         }
     }
 
-    /// Reads the first `size` bytes of a transient file. All of these extents must be certified.
-    pub(crate) fn of_transient(file: InodeId, cookie: Cookie, size: u64, client: &Client) -> Self {
-        Self::new(client, file, size, FileLayout::new(file, Some(cookie)))
+    pub(crate) fn cookie(&self) -> Option<Cookie> {
+        self.source.layout.source.cookie
     }
 
     /// Returns the inode of the file.
@@ -287,10 +338,12 @@ impl FileSource {
                 }
             }
             self.layout.forget(extent.offset);
-            extent = self.layout.extent(inner, pages.start, deadline).await?;
-            if pages.end > page_up(extent.end()) {
-                return Err(self.damaged(pages.start));
+            let now = self.layout.extent(inner, pages.start, deadline).await?;
+            if (now.offset, now.size) != (extent.offset, extent.size) {
+                // An append has merged extents. The pages may lie in several by now.
+                return Box::pin(self.fill(pages, allocate(len), deadline)).await;
             }
+            extent = now;
         }
     }
 

@@ -118,12 +118,12 @@ impl InodePool {
 }
 
 impl Client {
-    /// Returns an empty transient file on the shard of a directory.
+    /// Returns an empty transient file on a shard, for a file of `dir`.
     pub(super) async fn reserved_file(
         &self,
+        shard: ShardId,
         dir: InodeId,
     ) -> Result<(InodeId, Cookie), ClientError> {
-        let shard = dir.shard();
         let shared = self.inner.inode_pools.pool(shard);
         let expected = self.inner.inode_pools.runs.lock().count(shard);
         // Held during the request, so that concurrent callers share its answer.
@@ -131,7 +131,7 @@ impl Client {
         let now = Instant::now();
         if let Some(file) = pool.take(now) {
             if pool.begins_filling(now) {
-                let filling = self.clone().fill_ahead(dir, shared.clone());
+                let filling = self.clone().fill_ahead((shard, dir), shared.clone());
                 self.inner.runtime.spawn(filling);
             }
             return Ok(file);
@@ -144,10 +144,14 @@ impl Client {
         pool.take(now).ok_or_else(|| unexpected(shard))
     }
 
-    async fn fill_ahead(self, dir: InodeId, pool: Arc<tokio::sync::Mutex<InodePool>>) {
+    async fn fill_ahead(
+        self,
+        (shard, dir): (ShardId, InodeId),
+        pool: Arc<tokio::sync::Mutex<InodePool>>,
+    ) {
         let (count, asked) = (RESERVE_FILES_MAX, Instant::now());
         let request = ReserveFiles { dir, count };
-        let reserved = self.shard_change(dir.shard(), request).await;
+        let reserved = self.shard_change(shard, request).await;
         let mut pool = pool.lock().await;
         pool.is_filling = false;
         match reserved {

@@ -1,12 +1,12 @@
 //! Making a file visible.
 
 use eggs_proto::shard::{
-    CreateFile, LastContent, NewDentry, Publish, PublishTarget, Replace, ReserveName,
+    CreateFile, NewContent, NewDentry, Publish, PublishTarget, Replace, ReserveName,
 };
-use eggs_proto::{AttributeChange, FileTime, InodeId, Name, NewAttributes, NewTime, Refusal, Time};
+use eggs_proto::{AttributeChange, FileTime, InodeId, Name, NewAttributes, NewTime, Time};
 
 use super::writer::FileWriter;
-use crate::error::{ClientError, ClosedReason};
+use crate::error::ClientError;
 
 /// Result of linking a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct Linked {
 /// How a file becomes visible, for [`FileWriter::publish`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Publication {
-    /// The name, version or content that the file becomes. It must be in the writer's directory.
+    /// The name that the file gets. It must be in the writer's directory.
     pub target: PublishTarget,
     /// All attributes of the file.
     pub attributes: NewAttributes,
@@ -54,16 +54,11 @@ impl FileWriter {
 
     /// Uploads the remaining bytes and makes the file visible, atomically.
     ///
-    /// The file becomes a file of its own, the next version of another one, or the content of an
-    /// existing empty file. After a refusal, the caller may publish it in another way.
-    ///
-    /// [`PublishTarget::Content`] replaces the empty file instead of filling it if that file is on
-    /// another shard than its name or would get too many extents. So use the inode of the result.
+    /// After a refusal, the caller may publish it in another way.
     pub async fn publish(&mut self, publication: Publication) -> Result<Linked, ClientError> {
         self.check_open()?;
-        let nothing_stored = self.len() == self.tail.len() as u64;
-        let inline = nothing_stored && self.fits_inline().await?;
-        let shard = self.dir.shard();
+        let inline = self.fits_inline().await?;
+        let shard = self.shard;
         let NewDentry { inode, created } = match (&publication.target, publication.ctime) {
             (PublishTarget::Name { dir, name, replace }, None)
                 if self.uploader.is_none() && inline =>
@@ -77,53 +72,21 @@ impl FileWriter {
                 };
                 self.client.shard_change(shard, create).await?
             }
-            (_, _) => self.publish_transient(publication, inline).await?,
-        };
-        self.closed = Some(ClosedReason::Linked);
-        if let Some(uploader) = self.uploader.take() {
-            uploader.settle();
-        }
-        Ok(Linked { inode, created })
-    }
-
-    /// Publishes a transient file; reserves an inode first if necessary.
-    async fn publish_transient(
-        &mut self,
-        publication: Publication,
-        inline: bool,
-    ) -> Result<NewDentry, ClientError> {
-        if self.uploader.is_none() && inline {
-            self.reserve().await?;
-        }
-        let content = if self.reserved && inline {
-            LastContent::Inline(self.tail.to_vec())
-        } else {
-            self.push_tail().await?;
-            LastContent::Proofs(self.started().drain().await?)
-        };
-        let transient = self.started().transient().await?;
-        let mut publish = Publish {
-            file: transient.file,
-            cookie: transient.cookie,
-            content,
-            target: publication.target,
-            attributes: publication.attributes,
-            ctime: publication.ctime,
-        };
-        let shard = self.dir.shard();
-        match (
-            self.client.shard_change(shard, publish.clone()).await,
-            publish.target,
-        ) {
-            (
-                Err(ClientError::Refused(Refusal::CrossDirectory | Refusal::Unsupported)),
-                PublishTarget::Content { dir, name, of },
-            ) => {
-                publish.target = PublishTarget::Version { dir, name, of };
-                self.client.shard_change(shard, publish).await
+            (_, _) => {
+                let NewContent { file, cookie, last } = self.new_content().await?;
+                let publish = Publish {
+                    file,
+                    cookie,
+                    content: last,
+                    target: publication.target,
+                    attributes: publication.attributes,
+                    ctime: publication.ctime,
+                };
+                self.client.shard_change(shard, publish).await?
             }
-            (answer, _) => answer,
-        }
+        };
+        self.settle();
+        Ok(Linked { inode, created })
     }
 
     /// Reserves a free name for this file until it is published or aborted. Readers do not see it.
@@ -143,7 +106,10 @@ impl FileWriter {
     }
 
     /// Returns true if the whole file fits into the metadata.
-    async fn fits_inline(&mut self) -> Result<bool, ClientError> {
+    pub(super) async fn fits_inline(&mut self) -> Result<bool, ClientError> {
+        if self.len() > self.tail.len() as u64 {
+            return Ok(false);
+        }
         if self.tail.is_empty() {
             return Ok(true);
         }

@@ -12,6 +12,8 @@
 //! **Invariant:** a transient file is linked or aborted. Dropping the writer aborts it.
 
 mod chunk_pool;
+mod commit;
+mod draft;
 mod encode;
 mod exclusions;
 mod inode_pool;
@@ -31,6 +33,8 @@ mod write_block;
 mod writer;
 
 pub(crate) use chunk_pool::ChunkPool;
+pub use commit::{CommitTarget, ReplacedContent};
+pub use draft::SavedDraft;
 pub(crate) use inode_pool::InodePools;
 pub use link::{Linked, Publication};
 pub(crate) use write_block::write_block;

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use eggs_proto::shard::{ShareExtents, SharedExtents};
-use eggs_proto::{Extent, ExtentBody, InodeId, InvalidArgument, PAGE_BYTES, Refusal};
+use eggs_proto::{Extent, ExtentBody, InvalidArgument, PAGE_BYTES, Refusal};
 
 use super::writer::FileWriter;
 use crate::error::ClientError;
@@ -17,28 +17,27 @@ const PAGE: u64 = PAGE_BYTES as u64;
 /// Minimum size of a shared part of an extent, in bytes.
 const SHARE_BYTES_MIN: u64 = 64 << 10;
 /// An extent of at least a full one divided by this is always worth sharing.
-const FULL_PART: u64 = 4;
+pub(super) const FULL_PART: u64 = 4;
 /// Number of bytes to copy at once.
 const COPY_BYTES: u64 = 4 << 20;
 
 impl FileWriter {
-    /// Appends the bytes `range` of a linked file.
+    /// Appends the bytes `range` of an open file.
     ///
     /// Shares large extents instead of copying them if both files are on one shard and this file
     /// has whole pages so far. Fails with `Invalid` if the range exceeds the file.
     pub async fn append_from(
         &mut self,
-        file: InodeId,
+        from: &FileReader,
         range: Range<u64>,
     ) -> Result<(), ClientError> {
-        let from = self.client.open(file).await?;
         if range.end > from.size() {
             return Err(Refusal::Invalid(InvalidArgument::Range).into());
         }
         let mut at = range.start;
         while at < range.end {
-            let shareable = self.shareable(&from, at..range.end).await?;
-            let shared = self.share(file, shareable).await?;
+            let shareable = self.shareable(from, at..range.end).await?;
+            let shared = self.share(from, shareable).await?;
             if shared > at {
                 at = shared;
                 continue;
@@ -67,7 +66,7 @@ impl FileWriter {
     ) -> Result<Range<u64>, ClientError> {
         let mut end = range.start;
         let aligned = self.len() % PAGE == 0;
-        if !aligned || from.inode().shard() != self.dir.shard() {
+        if !aligned || from.inode().shard() != self.shard {
             return Ok(range.start..end);
         }
         let full = self.policies().await?.extent_bytes_max();
@@ -85,7 +84,7 @@ impl FileWriter {
     }
 
     /// Shares the extents of a range. Returns its new end, or its start if the shard refuses.
-    async fn share(&mut self, from: InodeId, range: Range<u64>) -> Result<u64, ClientError> {
+    async fn share(&mut self, from: &FileReader, range: Range<u64>) -> Result<u64, ClientError> {
         if range.is_empty() {
             return Ok(range.start);
         }
@@ -98,7 +97,9 @@ impl FileWriter {
             file,
             cookie: uploader.transient().await?.cookie,
             offset,
-            from,
+            from: from.inode(),
+            version: from.content().version,
+            from_cookie: from.cookie(),
             start: range.start,
             end: range.end,
         };
@@ -109,8 +110,10 @@ impl FileWriter {
                 Ok(end)
             }
             Ok(_other) => Err(unexpected(shard)),
-            // Too many files share the extent, or the collector is deleting its file.
-            Err(ClientError::Refused(Refusal::Unsupported | Refusal::Changed)) => Ok(range.start),
+            // Too many files share the extent, or the file has another version by now.
+            Err(ClientError::Refused(
+                Refusal::Unsupported | Refusal::Changed | Refusal::NotFound,
+            )) => Ok(range.start),
             Err(error) => Err(error),
         }
     }

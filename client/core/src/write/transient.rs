@@ -7,7 +7,7 @@ use eggs_proto::shard::{
     CreateTransient, CreateWithExtent, KeepAlive, NewExtent, NewTransient, PlacedBlock,
     ScrapTransient, ShardChange, ShardReply, StartedFile,
 };
-use eggs_proto::{Cookie, InodeId, NewAttributes};
+use eggs_proto::{Cookie, InodeId, NewAttributes, ShardId};
 use eggs_trace::inherit;
 
 use crate::client::Client;
@@ -27,6 +27,7 @@ pub(super) struct TransientFile {
 pub(super) struct NewFile {
     pub(super) client: Client,
     pub(super) dir: InodeId,
+    pub(super) shard: ShardId,
     pub(super) attributes: NewAttributes,
     pub(super) note: String,
 }
@@ -34,7 +35,7 @@ pub(super) struct NewFile {
 impl NewFile {
     /// Takes a file from the pool of reserved inodes. It gets its attributes when it is linked.
     pub(super) async fn reserved(self) -> Result<Arc<TransientFile>, ClientError> {
-        let (file, cookie) = self.client.reserved_file(self.dir).await?;
+        let (file, cookie) = self.client.reserved_file(self.shard, self.dir).await?;
         Ok(Arc::new(TransientFile {
             client: self.client,
             file,
@@ -50,7 +51,7 @@ impl NewFile {
             attributes: self.attributes,
             note: self.note,
         });
-        let (transient, _) = make(self.client, self.dir, change).await?;
+        let (transient, _) = make(self.client, self.shard, change).await?;
         Ok(transient)
     }
 
@@ -65,26 +66,26 @@ impl NewFile {
             note: self.note,
             extent,
         });
-        make(self.client, self.dir, change).await
+        make(self.client, self.shard, change).await
     }
 }
 
 /// Runs in its own task. So if the caller is cancelled, the new file is still aborted.
 async fn make(
     client: Client,
-    dir: InodeId,
+    shard: ShardId,
     change: ShardChange,
 ) -> Result<(Arc<TransientFile>, Vec<PlacedBlock>), ClientError> {
     let runtime = client.inner.runtime.clone();
     let making = runtime.spawn(inherit(async move {
-        let (file, cookie, blocks) = match client.shard_change(dir.shard(), change).await? {
+        let (file, cookie, blocks) = match client.shard_change(shard, change).await? {
             ShardReply::Transient(NewTransient { file, cookie }) => (file, cookie, Vec::new()),
             ShardReply::Started(StartedFile {
                 file,
                 cookie,
                 blocks,
             }) => (file, cookie, blocks),
-            _other => return Err(unexpected(dir.shard())),
+            _other => return Err(unexpected(shard)),
         };
         let transient = TransientFile {
             client,

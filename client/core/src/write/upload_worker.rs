@@ -180,7 +180,7 @@ impl UploadWorker {
         &self,
         change: impl ChangeRequest<Reply = ()>,
     ) -> Result<(), ClientError> {
-        let shard = self.plan.dir.shard();
+        let shard = self.plan.shard;
         self.plan.client.shard_change(shard, change).await
     }
 

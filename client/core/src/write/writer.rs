@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_proto::{
-    FILE_BYTES_MAX, InodeId, NewAttributes, PolicySet, QuotaCharge, Xattr, XattrMode,
+    ContentStamp, FILE_BYTES_MAX, InodeId, NewAttributes, PolicySet, QuotaCharge, ShardId, Xattr,
+    XattrMode,
 };
 
 use super::chunk_pool::CHUNK_BYTES;
@@ -14,7 +15,6 @@ use super::transient::NewFile;
 use super::uploader::{ExtentUploader, FilePiece};
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
-use crate::read::FileReader;
 
 /// Number of chunks that each writer may use beyond the shared memory budget.
 const FREE_CHUNKS: usize = (1 << 20) / CHUNK_BYTES;
@@ -42,6 +42,8 @@ const ZEROS: [u8; 4096] = [0; 4096];
 pub struct FileWriter {
     pub(super) client: Client,
     pub(super) dir: InodeId,
+    /// The shard of the file. It is that of `dir`, unless the content is for a file that has moved.
+    pub(super) shard: ShardId,
     pub(super) attributes: NewAttributes,
     note: String,
     pub(super) uploader: Option<ExtentUploader>,
@@ -64,6 +66,7 @@ impl Client {
         FileWriter {
             client: self.clone(),
             dir,
+            shard: dir.shard(),
             attributes,
             note: note.to_owned(),
             uploader: None,
@@ -94,6 +97,11 @@ impl FileWriter {
     pub async fn set_xattr(&mut self, xattr: Xattr) -> Result<(), ClientError> {
         let file = self.reserve().await?;
         self.client.set_xattr(file, xattr, XattrMode::Set).await
+    }
+
+    /// Returns the shard of the file.
+    pub const fn shard(&self) -> ShardId {
+        self.shard
     }
 
     /// Returns the number of bytes appended so far.
@@ -143,6 +151,15 @@ impl FileWriter {
         self.zeros(parts.after).await
     }
 
+    /// Ends the file with `size` zeros, none of which counts as stored. Nothing may follow them.
+    pub async fn end_with_hole(&mut self, size: u64) -> Result<(), ClientError> {
+        if !self.tail.is_empty() {
+            return self.hole(size).await;
+        }
+        self.check_room(size).await?;
+        self.push(PieceContent::Hole(size), size).await
+    }
+
     /// Reads what was appended so far; returns fewer than `len` bytes only at the end.
     ///
     /// Waits for running uploads, unless all these bytes are still in memory.
@@ -160,8 +177,12 @@ impl FileWriter {
             uploader.certify().await?;
             let stored = self.tail_offset;
             let transient = uploader.transient().await?;
-            let reader =
-                FileReader::of_transient(transient.file, transient.cookie, stored, &self.client);
+            let content = ContentStamp {
+                version: transient.file,
+                size: stored,
+            };
+            let cookie = Some(transient.cookie);
+            let reader = self.client.reader(transient.file, cookie, content);
             let part = end.min(stored) - offset;
             whole.extend_from_slice(&reader.read_at(offset, part as usize).await?);
         }
@@ -219,6 +240,7 @@ impl FileWriter {
         NewFile {
             client: self.client.clone(),
             dir: self.dir,
+            shard: self.shard,
             attributes: self.attributes,
             note: self.note.clone(),
         }

@@ -27,6 +27,8 @@ pub struct Blocks {
     pub reads: Mutex<HashMap<BlockServiceId, Vec<u32>>>,
     /// Number of write requests per service, whether they succeeded or not.
     pub writes: Mutex<HashMap<BlockServiceId, usize>>,
+    /// Reads do not find these blocks.
+    pub erased: Mutex<HashSet<BlockId>>,
     /// Received damage reports.
     pub reports: Mutex<Vec<DamagedBlock>>,
     /// If true, damage reports are refused.
@@ -78,6 +80,11 @@ impl Blocks {
             && self.overloaded.lock().contains(&service)
         {
             return (Err(BlockRefusal::Overloaded), Bytes::new());
+        }
+        if let BlockRequest::Read { block, .. } = &request
+            && self.erased.lock().contains(block)
+        {
+            return (Err(BlockRefusal::NotFound), Bytes::new());
         }
         if let BlockRequest::Write { .. } = &request {
             let mut writes = self.writes.lock();

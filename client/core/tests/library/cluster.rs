@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use eggs_client::{Client, ClientConfig, ClientError, Linked};
-use eggs_proto::hello::Secret;
-use eggs_proto::shard::Replace;
+use eggs_proto::hello::{PeerRole, Secret};
+use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
 use eggs_proto::{
     AttributeChange, ClusterMap, Epoch, FailureDomainId, GroupInfo, InodeId, Name, NewAttributes,
-    NodeId, NodeInfo, ProcessRole, Time,
+    NodeId, NodeInfo, ProcessRole, ShardId, Time,
 };
 use eggs_rpc::Credentials;
 use parking_lot::Mutex;
@@ -74,6 +74,7 @@ impl Cluster {
             overloaded: parking_lot::Mutex::default(),
             reads: parking_lot::Mutex::default(),
             writes: parking_lot::Mutex::default(),
+            erased: parking_lot::Mutex::default(),
             reports: parking_lot::Mutex::default(),
             deaf: AtomicBool::new(false),
         };
@@ -151,6 +152,19 @@ impl Cluster {
     /// Returns the names of the requests to shards since the last call.
     pub fn asked(&self) -> Vec<String> {
         std::mem::take(&mut *self.world.asked.lock())
+    }
+
+    /// Makes the garbage blocks of a shard unreadable, as if collected. Returns their number.
+    pub fn erase_garbage(&self, shard: ShardId) -> usize {
+        let (after, limit) = (None, 1000);
+        let query = ShardQuery::VisitGarbage { after, limit };
+        let answer = self.world.shards.query(shard, PeerRole::Server, &query);
+        let Ok(ShardReply::Garbage { blocks, .. }) = answer else {
+            panic!("the shard lists no garbage");
+        };
+        let mut erased = self.world.blocks.erased.lock();
+        erased.extend(blocks.iter().map(|garbage| garbage.facts.block));
+        blocks.len()
     }
 
     pub async fn client(&self) -> Client {

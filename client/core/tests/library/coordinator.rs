@@ -206,6 +206,7 @@ impl Run<'_> {
                 self.release(&target, ReleaseAction::SetLink { file })?;
                 Ok(CdcReply::Done)
             }
+            CdcOperation::SetAside { .. } => Err(Refusal::Unsupported),
         }
     }
 

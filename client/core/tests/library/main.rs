@@ -10,6 +10,7 @@ mod coordinator;
 mod node;
 mod shards;
 
+mod appending;
 mod blocking;
 mod cache;
 mod content;
@@ -24,4 +25,5 @@ mod reports;
 mod requests;
 mod senders;
 mod undelete;
+mod versions;
 mod writers;

@@ -91,7 +91,7 @@ impl Node {
                 format!("{change:?}")
             }
             ShardRequest::Lease(_) => "Lease".to_owned(),
-            ShardRequest::HoldName(_) => "HoldName".to_owned(),
+            ShardRequest::AwaitRecall(_) => "AwaitRecall".to_owned(),
         };
         let kind = what.chars().take_while(|c| c.is_alphabetic()).collect();
         world.asked.lock().push(kind);
@@ -99,10 +99,12 @@ impl Node {
             ShardRequest::Query(query)
             | ShardRequest::QueryAny(query)
             | ShardRequest::QueryPlaced { query, .. } => {
-                Ok(world.shards.query(call.shard, &query)?)
+                Ok(world.shards.query(call.shard, PeerRole::Client, &query)?)
             }
             ShardRequest::Lease(_) => Ok(ShardReply::Leased(None)),
-            ShardRequest::HoldName(_) => Ok(ShardReply::Done),
+            ShardRequest::AwaitRecall(_) => Err(CallError::Unavailable(
+                "no leader recalls drafts here".into(),
+            )),
             ShardRequest::Change { id, change }
             | ShardRequest::ChangeFor { id, change, .. }
             | ShardRequest::ChangePlaced { id, change, .. } => {

@@ -69,7 +69,13 @@ const CHANGES: &[(&str, Sender)] = &[
     ("SettleTrees", SHARD),
     ("AdvanceTime", COLLECTOR),
     ("AssignToHdd", COLLECTOR),
-    ("LockName", Library("namespace/lock_name.rs")),
+    ("SetLocks", Library("namespace/locks.rs")),
+    ("Commit", Library("write/commit.rs")),
+    ("SaveDraft", Library("write/draft.rs")),
+    ("RenewDraft", Library("write/draft.rs")),
+    ("EndDraft", Library("write/draft.rs")),
+    ("WatchFiles", SHARD),
+    ("SettleAbandoned", COORDINATOR),
     ("BeginHeal", Library("heal/extent_healing.rs")),
     ("FinishHeal", Library("heal/extent_healing.rs")),
     ("ShareExtents", Library("write/share.rs")),
@@ -95,6 +101,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("Audit", Library("fsck/audit_pass.rs")),
     ("Tree", Library("namespace/tree.rs")),
     ("AuditTrees", Library("fsck/audit_pass.rs")),
+    ("TestLock", Library("namespace/locks.rs")),
     ("DirectoryAtLevel", Library("namespace/directory.rs")),
 ];
 

@@ -41,11 +41,11 @@ impl Shards {
         found.map(|(_, key)| key.clone())
     }
 
-    pub fn query(&self, shard: ShardId, asked: &ShardQuery) -> Answer {
+    pub fn query(&self, shard: ShardId, origin: PeerRole, asked: &ShardQuery) -> Answer {
         let store = self.stores[usize::from(shard.0)].lock();
         let context = QueryContext {
             keys: &|service| self.key(service),
-            origin: PeerRole::Client,
+            origin,
             now: now(),
         };
         query(shard, &*store, &context, asked).unwrap()

@@ -5,7 +5,7 @@ use fuser::{InitFlags, KernelConfig};
 use crate::file_system::MountSettings;
 
 /// Largest write request, in bytes; the kernel's own limit.
-const WRITE_BYTES_MAX: u32 = 1 << 20;
+pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// Requests that the kernel sends without waiting: readahead and RELEASE. If RELEASE had to queue
 /// for a place, a later request could overtake it.
 const BACKGROUND_MAX: u16 = 4096;
@@ -20,6 +20,7 @@ pub(super) fn negotiate(settings: &MountSettings, config: &mut KernelConfig) {
         InitFlags::FUSE_CACHE_SYMLINKS,
         InitFlags::FUSE_EXPORT_SUPPORT,
         InitFlags::FUSE_FLOCK_LOCKS,
+        InitFlags::FUSE_POSIX_LOCKS,
         // Linux 6.6; without it, a shared mapping of a file being written fails with ENODEV.
         InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
     ];

@@ -5,9 +5,11 @@ use std::time::Duration;
 use eggs_proto::cdc::EntryName;
 use fuser::{ReplyDirectory, ReplyDirectoryPlus};
 
-use crate::answers::{GENERATION, listed, mode_of, named, nothing_known, shown_number, taken};
+use crate::answers::{
+    GENERATION, entry_attr, listed, mode_of, named, nothing_known, shown_number, taken, ttl,
+};
 use crate::attr::{file_type, node};
-use crate::backend::ListDetail;
+use crate::cluster::ListDetail;
 use crate::directory::{DirectoryItem, OpenDirectory};
 use crate::file_system::FileSystem;
 
@@ -23,7 +25,7 @@ pub(super) async fn names(
         let kind = file_type(inode.kind(), mode_of(&item));
         taken(reply.add(shown_number(fs, inode), next, kind, name))
     };
-    let sources = (fs.backend.as_ref(), &fs.files);
+    let sources = (&fs.cluster, &fs.files);
     match directory
         .read(sources, ListDetail::Names, offset, take)
         .await
@@ -44,32 +46,34 @@ pub(super) async fn entries(
     let mut told = Vec::new();
     let take = |next, item: DirectoryItem<'_>| {
         let (inode, name) = named(&item);
-        let (attr, ttl) = match &item {
-            DirectoryItem::Entry(entry) => match &entry.dentry.attributes {
-                Some(known) => listed(fs, *known),
-                None => (nothing_known(inode), Duration::ZERO),
-            },
-            DirectoryItem::Dot(_) | DirectoryItem::Dots(_) => {
-                (nothing_known(inode), Duration::ZERO)
-            }
+        let seen = match &item {
+            DirectoryItem::Entry(entry) => entry.dentry.attributes.map(|known| listed(fs, known)),
+            DirectoryItem::Dot(_) | DirectoryItem::Dots(_) => None,
         };
+        let attr = seen
+            .as_ref()
+            .map_or_else(|| nothing_known(inode), entry_attr);
+        let ttl = seen.map_or(Duration::ZERO, |seen| ttl(&seen, fs.settings.cache));
         let full = reply.add(node(inode), next, name, &ttl, &attr, GENERATION);
         if !full && let DirectoryItem::Entry(entry) = &item {
             let place = EntryName {
                 dir: directory.dir,
                 name: entry.name.clone(),
             };
-            told.push((place, inode));
+            told.push((place, node(inode), seen));
         }
         taken(full)
     };
-    let sources = (fs.backend.as_ref(), &fs.files);
+    let sources = (&fs.cluster, &fs.files);
     let detail = ListDetail::Attributes;
     match directory.read(sources, detail, offset, take).await {
         Ok(()) => {
             let mut names = fs.names.lock();
-            for (place, inode) in told {
-                names.looked_up(place, inode);
+            for (place, id, seen) in told {
+                match seen {
+                    Some(seen) => names.looked_up(place, &seen),
+                    None => names.referenced(id),
+                }
             }
             drop(names);
             reply.ok();

@@ -93,7 +93,7 @@ impl FuseAdapter {
             let found = if parent {
                 fs.lookup_parent(inode).await
             } else {
-                fs.lookup_inode(inode).await
+                fs.lookup_node(node).await
             };
             answer_made(reply, found);
         });

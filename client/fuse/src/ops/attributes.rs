@@ -2,123 +2,126 @@
 
 use std::sync::Arc;
 
-use eggs_proto::{AttributeChange, Attributes, InodeId, NewTime};
+use eggs_proto::{AttributeChange, InodeId, InodeKind};
+use fuser::INodeNo;
 
 use super::lookup::SeenAttributes;
-use crate::backend::FreeSpace;
+use crate::attr::{changed, inode};
+use crate::cluster::FreeSpace;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::handles::Handle;
-use crate::shared_file::SharedFile;
+use crate::node::FileState;
 
 /// What is to be changed.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct SetattrRequest {
-    /// New size.
-    pub size: Option<u64>,
+pub(crate) struct SetattrRequest {
+    pub(crate) size: Option<u64>,
     /// The open file, with `ftruncate`.
-    pub handle: Option<u64>,
+    pub(crate) handle: Option<u64>,
     /// Everything else.
-    pub attributes: AttributeChange,
+    pub(crate) attributes: AttributeChange,
 }
 
 impl FileSystem {
-    /// Changes attributes, of a file being written also its size.
-    pub async fn setattr(
+    /// Changes attributes, of a file also its size.
+    pub(crate) async fn setattr(
         self: &Arc<Self>,
         who: Caller,
-        inode: InodeId,
+        id: INodeNo,
         change: SetattrRequest,
     ) -> FsResult<SeenAttributes> {
-        if self.settings.write_behind && inode.is_directory() {
-            let attributes = self.change_directory(inode, change.attributes).await?;
-            self.groups.note(&attributes);
-            return Ok(SeenAttributes::published(attributes));
+        match (change.size, change.handle) {
+            (Some(size), Some(handle)) => self.truncate_handle(who, handle, size).await?,
+            (Some(size), None) => self.truncate(who, id, size).await?,
+            (None, _) => {}
         }
-        if change.size.is_some() {
-            self.stored(inode).await;
+        if change.attributes == AttributeChange::default() {
+            return self.getattr(id).await;
         }
-        let open = match change.handle.and_then(|handle| self.handles.get(handle)) {
-            Some(Handle::Shared(file, _)) => Some(file),
-            Some(Handle::Read(_) | Handle::Empty(_) | Handle::Directory(_)) | None => None,
-        };
-        if let Some(file) = open.or_else(|| self.files.get(inode)) {
-            match change.size {
-                Some(size) if file.has_writers() => self.truncate_open(who, &file, size).await?,
-                Some(size) => self.resize_and_publish(who, &file, size).await?, // no close follows
-                None => {}
-            }
-            self.change_open(&file, change.attributes).await?;
-            return self.getattr(who, inode).await;
+        if let Some(node) = self.files.get(id)
+            && let Ok(mut file) = node.lock().await
+        {
+            self.change_open_file(&mut file, change.attributes).await?;
+            node.update_view(&mut file);
+            drop(file);
+            return self.getattr(id).await;
         }
-        if let Some(size) = change.size {
-            let current = self.backend.stat(inode).await?;
-            if size != current.size || self.names.lock().is_superseded(inode) {
-                self.resize(who, &current, size).await?;
-            } else {
-                may_be_refused(self.set(inode, touch()).await.map(drop))?;
-            }
-        }
-        let attributes = self.set(inode, change.attributes).await?;
+        let attributes = self
+            .cluster
+            .set_attributes(inode(id)?, change.attributes)
+            .await?;
         self.groups.note(&attributes);
-        Ok(SeenAttributes::published(attributes))
+        Ok(SeenAttributes::open(id, attributes))
     }
 
-    /// Cuts or extends an open file. Its time changes also if its size does not: `> stamp`.
-    pub(super) async fn truncate_open(
-        &self,
+    async fn truncate_handle(
+        self: &Arc<Self>,
         who: Caller,
-        file: &SharedFile,
+        handle: u64,
         size: u64,
     ) -> FsResult<()> {
-        let keeps_size = file.attributes().size == size;
-        file.truncate(who, size).await?;
-        if !keeps_size {
-            return Ok(());
-        }
-        may_be_refused(self.change_open(file, touch()).await)
+        let node = &self.handles.file(handle)?.node.clone();
+        let file = node.lock().await?;
+        self.resize(who, (node, file), Some(handle), size)
+            .await
+            .map(drop)
     }
 
-    async fn change_open(&self, file: &SharedFile, change: AttributeChange) -> FsResult<()> {
-        if change != AttributeChange::default()
-            && let Some(visible) = file.change(change)
-        {
-            self.backend.set_attributes(visible, change).await?;
+    /// `truncate(2)` is an open, a change and a close in one.
+    async fn truncate(self: &Arc<Self>, who: Caller, id: INodeNo, size: u64) -> FsResult<()> {
+        if inode(id)?.kind() != InodeKind::File {
+            return Err(Errno::INVAL);
         }
+        let handle = self.open(who, id, libc::O_WRONLY).await?.handle;
+        let truncated = async {
+            let node = &self.handles.file(handle)?.node.clone();
+            let file = node.lock().await?;
+            let mut file = self.resize(who, (node, file), Some(handle), size).await?;
+            if file.core.has_one_writer() {
+                file.core.show();
+            } else {
+                file.core.store();
+            }
+            self.settle(node, file).await.map(drop)
+        };
+        let truncated = truncated.await;
+        self.release(handle).await;
+        truncated
+    }
+
+    /// The time of unsaved content is stored with it, and that of a draft is shown with it.
+    pub(super) async fn change_open_file(
+        &self,
+        file: &mut FileState,
+        change: AttributeChange,
+    ) -> FsResult<()> {
+        let (after, mut rest) = (changed(file.attributes, change), change);
+        if change.mtime.is_some() && file.core.unsaved().is_some() {
+            (file.mtime, rest.mtime) = (Some(after.mtime), None);
+        } else if let Some(draft) = file.draft.as_ref().filter(|_| !file.core.is_new()) {
+            let time = AttributeChange {
+                mtime: rest.mtime.take(),
+                ..AttributeChange::default()
+            };
+            if time.mtime.is_some() {
+                self.cluster.set_attributes(draft.file, time).await?;
+            }
+        }
+        if rest != AttributeChange::default() && !file.keeps_attributes() {
+            self.cluster
+                .set_attributes(file.attributes.inode, rest)
+                .await?;
+        }
+        file.attributes = after;
         Ok(())
     }
 
-    async fn set(&self, inode: InodeId, change: AttributeChange) -> FsResult<Attributes> {
-        if change == AttributeChange::default() {
-            return self.backend.stat(inode).await;
-        }
-        self.backend.set_attributes(inode, change).await
-    }
-
     /// How much fits into a directory, or into the one of a file.
-    pub async fn space(&self, inode: InodeId) -> FsResult<FreeSpace> {
-        let place = self.names.lock().place(inode).map(|place| place.dir);
-        let dir = if inode.is_directory() {
-            inode
-        } else {
-            place.unwrap_or(InodeId::ROOT)
-        };
-        self.backend.space(dir).await
-    }
-}
-
-fn touch() -> AttributeChange {
-    AttributeChange {
-        mtime: Some(NewTime::Now),
-        ..AttributeChange::default()
-    }
-}
-
-/// A truncation succeeds without its new time if another client has removed the file, or if the
-/// identity of the mount does not own it.
-fn may_be_refused(touched: FsResult<()>) -> FsResult<()> {
-    match touched {
-        Err(Errno::NOENT | Errno::ACCES | Errno::PERM) => Ok(()),
-        other => other,
+    pub(crate) async fn space(&self, id: INodeNo) -> FsResult<FreeSpace> {
+        let place = self.names.lock().last_place(id).map(|place| place.dir);
+        let dir = Some(inode(id)?).filter(|inode| inode.is_directory());
+        self.cluster
+            .space(dir.or(place).unwrap_or(InodeId::ROOT))
+            .await
     }
 }

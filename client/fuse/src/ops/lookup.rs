@@ -1,182 +1,281 @@
-//! Names to attributes.
+//! Names to attributes, and to the node that has the current content.
 
-use eggs_proto::{Attributes, InodeId};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
+use eggs_proto::cdc::EntryName;
+use eggs_proto::{Attributes, InodeId, InodeKind};
+use fuser::INodeNo;
+
+use crate::attr::{inode, node};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use eggs_proto::cdc::EntryName;
+use crate::node::{FileNode, FileState};
 
-/// Attributes, and whether the kernel may use them for a while.
+/// The kernel rounds a time-out up to its next tick, and needs a moment to take an answer.
+const LEASE_MARGIN: Duration = Duration::from_millis(12);
+
+/// Attributes, and the node that they belong to.
 #[derive(Clone, Copy, Debug)]
-pub struct SeenAttributes {
-    /// The attributes. The inode is the one by which the kernel knows the file.
-    pub attributes: Attributes,
-    /// The inode number that programs see.
-    pub number: InodeId,
-    /// Whether they are of a file being written, and change with every write.
-    pub pending: bool,
+pub(crate) struct SeenAttributes {
+    /// The inode is the number that programs see.
+    pub(crate) attributes: Attributes,
+    pub(crate) node: INodeNo,
+    /// Whether the kernel must ask again each time: the file is open, or has a further node.
+    pub(crate) is_volatile: bool,
 }
 
 impl SeenAttributes {
-    /// Of a published inode.
-    pub const fn published(attributes: Attributes) -> Self {
+    /// Of an inode that is not open.
+    pub(crate) fn closed(attributes: Attributes) -> Self {
         Self {
             attributes,
-            number: attributes.inode,
-            pending: false,
+            node: node(attributes.inode),
+            is_volatile: false,
         }
     }
 
-    /// Of a file being written.
-    pub const fn pending(attributes: Attributes) -> Self {
+    /// Of an open file.
+    pub(crate) const fn open(node: INodeNo, attributes: Attributes) -> Self {
         Self {
             attributes,
-            number: attributes.inode,
-            pending: true,
+            node,
+            is_volatile: true,
         }
+    }
+}
+
+/// For how long no other client changes a directory. It is taken before the cluster is asked.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LeaseEnd(Instant);
+
+impl LeaseEnd {
+    /// How long the kernel may use the answer. A paused mount leaves nothing stale, because the
+    /// time-out ends by itself.
+    pub(crate) fn left(self) -> Duration {
+        self.0
+            .saturating_duration_since(Instant::now() + LEASE_MARGIN)
     }
 }
 
 impl FileSystem {
-    /// The inode of a name. A file being written on this mount comes before the version that other
-    /// clients see.
-    pub async fn lookup(&self, caller: Caller, place: EntryName) -> FsResult<SeenAttributes> {
-        self.reopening.looked_up(caller.pid);
-        let target = self
-            .reopening
-            .target(caller.pid)
-            .and_then(|node| self.files.get(node));
-        let target = target.filter(|file| file.expects(caller.pid) && file.has_name(&place));
-        let here = || {
-            self.files
-                .at(&place)
-                .filter(|file| file.answers_lookup(caller.pid))
+    /// The end of the lease of a directory; now if there is none, or if it is no directory.
+    pub(crate) fn lease_of(&self, dir: InodeId) -> LeaseEnd {
+        let now = Instant::now();
+        LeaseEnd(now + self.cluster.client.lease_left(self.cluster.inside(dir)))
+    }
+
+    /// The inode of a name. A new file of this mount comes before what other clients see.
+    pub(crate) async fn lookup(
+        self: &Arc<Self>,
+        who: Caller,
+        place: EntryName,
+    ) -> FsResult<SeenAttributes> {
+        let known = self.names.lock().inode(&place);
+        self.gates.before(known.as_slice()).wait().await;
+        let new = self.files.at(&place);
+        let new =
+            new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
+        let seen = match new {
+            Some(seen) => seen,
+            None => {
+                let created = known.and_then(|dir| self.files.last_creation(dir));
+                let found = self.cluster.lookup(&place).await?;
+                self.choose_node(with_creation(
+                    found,
+                    created.filter(|_| known == Some(found.inode)),
+                ))
+                .await?
+            }
         };
-        let seen = match target.or_else(here) {
-            Some(file) => SeenAttributes::pending(file.attributes()),
-            None => self.lookup_in_cluster(&place).await?,
-        };
-        if seen.attributes.links > 1 && !seen.attributes.inode.is_directory() {
-            self.reopening.found_link(caller.pid, place.clone());
-        }
         self.groups.note(&seen.attributes);
-        let mut names = self.names.lock();
-        if seen.attributes.links == 1 && !seen.pending {
-            names.has_only(&place, seen.attributes.inode);
-        }
-        names.looked_up(place, seen.attributes.inode);
-        drop(names);
-        if self.settings.cache.is_zero() && !seen.pending {
-            self.recent.put(caller.pid, seen.attributes);
+        self.names.lock().looked_up(place, &seen);
+        if self.settings.cache.is_zero() && !seen.is_volatile {
+            self.recent.put(who.pid, seen.attributes);
         }
         Ok(seen)
     }
 
-    async fn lookup_in_cluster(&self, place: &EntryName) -> FsResult<SeenAttributes> {
-        let idle = self.files.at(place);
-        let version = idle.as_ref().and_then(|file| file.unchanged_version());
-        let found = self.backlog.ask(self.backend.lookup(place)).await;
-        let is_filled = |found| idle.as_ref().is_some_and(|file| file.is_filled(found));
-        let current = match &found {
-            Ok(attributes) if is_filled(attributes) => None,
-            Ok(attributes) => Some(attributes.inode),
-            Err(Errno::NOENT) => None,
-            Err(errno) => return Err(*errno),
+    /// Chooses the node for the next open: the one that processes of this mount write to, else one
+    /// with the current version, else a fresh one. Readers of an older version keep theirs.
+    pub(super) async fn choose_node(
+        self: &Arc<Self>,
+        current: Attributes,
+    ) -> FsResult<SeenAttributes> {
+        let mut nodes = match current.inode.kind() {
+            InodeKind::File => self.files.nodes_of(current.inode),
+            InodeKind::Directory | InodeKind::Symlink => Vec::new(),
         };
-        if let (Some(file), Some(version)) = (&idle, version)
-            && current != Some(version)
-        {
-            file.outdate(place, version);
-            self.files.update_names(file);
+        if nodes.is_empty() {
+            return Ok(SeenAttributes::closed(current));
         }
-        let attributes = found?;
-        let idle = idle.filter(|file| current.is_some_and(|inode| file.is_next_of(inode)));
-        let same = self.files.get(attributes.inode);
-        // A hard link of a file that has lost its name here.
-        if let Some(file) = &same
-            && file.is_removed()
-            && !file.has_name(place)
-        {
-            self.forget_file(file);
-            return Ok(SeenAttributes::published(attributes));
+        nodes.sort_by_cached_key(|node| node.view.lock().writers == 0);
+        for node in nodes {
+            if node.view.lock().attributes.is_none() && node.lock().await.is_err() {
+                continue; // its open has failed
+            }
+            let view = node.view.lock().clone();
+            let is_current = view
+                .stored
+                .as_ref()
+                .is_none_or(|stored| stored.content().version == current.version);
+            if !is_current && view.writers > 0 {
+                let mut file = node.lock().await?;
+                if !file.core.differs_from_cluster() {
+                    file.core.refresh();
+                }
+                let attributes = self.settle(&node, file).await?.attributes;
+                return Ok(SeenAttributes::open(node.id, attributes));
+            }
+            if is_current {
+                return self.seen_through(&node, current).await;
+            }
         }
-        Ok(match same.or(idle) {
-            Some(file) if file.is_pending() => SeenAttributes::pending(file.attributes()),
-            Some(file) => SeenAttributes::pending(Attributes {
-                inode: file.node,
-                ..attributes
-            }),
-            None => SeenAttributes::published(attributes),
-        })
+        Ok(SeenAttributes::open(
+            self.files.unused_node(current.inode),
+            current,
+        ))
     }
 
-    /// Finds an inode again that the kernel, or an NFS client, knows by its number.
-    pub async fn lookup_inode(&self, inode: InodeId) -> FsResult<Attributes> {
-        let seen = self.getattr(Caller::KERNEL, inode).await?;
-        self.names.lock().referenced(inode);
-        Ok(seen.attributes)
+    /// The attributes of an open file. Its content follows the appends of other hosts.
+    async fn seen_through(&self, node: &FileNode, current: Attributes) -> FsResult<SeenAttributes> {
+        let view = node.view.lock().clone();
+        let attributes = match (view.stored, view.attributes) {
+            (Some(stored), _) if stored.content() == current.content() => current,
+            (None, Some(own)) => own,
+            (_, _) => {
+                let mut file = node.lock().await?;
+                self.follow_appends(node, &mut file, &current);
+                Attributes {
+                    links: current.links,
+                    ..file.attributes
+                }
+            }
+        };
+        Ok(SeenAttributes::open(node.id, attributes))
+    }
+
+    pub(super) fn follow_appends(
+        &self,
+        node: &FileNode,
+        file: &mut FileState,
+        current: &Attributes,
+    ) {
+        if file.core.grew(current.content()) {
+            let reader = self
+                .cluster
+                .client
+                .reader(current.inode, None, current.content());
+            (file.content.base, file.attributes) = (Some(reader), *current);
+            node.update_view(file);
+        }
+    }
+
+    /// Finds a node again that the kernel, or an NFS client, knows by its number.
+    pub(crate) async fn lookup_node(&self, id: INodeNo) -> FsResult<SeenAttributes> {
+        let seen = self.getattr(id).await?;
+        self.names.lock().referenced(id);
+        Ok(seen)
     }
 
     /// The parent of a directory.
-    pub async fn lookup_parent(&self, dir: InodeId) -> FsResult<Attributes> {
-        self.lookup_inode(self.backend.parent(dir).await?).await
+    pub(crate) async fn lookup_parent(&self, dir: InodeId) -> FsResult<SeenAttributes> {
+        self.lookup_node(node(self.cluster.parent(dir).await?))
+            .await
     }
 
-    /// Attributes of an inode, perhaps those that the same thread has just been told.
-    pub async fn getattr_by(&self, caller: Caller, inode: InodeId) -> FsResult<SeenAttributes> {
-        match self.recent.get(caller.pid, inode) {
-            Some(attributes) if self.files.get(inode).is_none() => {
-                Ok(SeenAttributes::published(attributes))
-            }
-            Some(_) | None => self.getattr(caller, inode).await,
+    /// Attributes of a node, perhaps those that the same thread has just been told.
+    pub(crate) async fn getattr_by(&self, who: Caller, id: INodeNo) -> FsResult<SeenAttributes> {
+        match self
+            .recent
+            .get(who.pid, inode(id)?)
+            .map(SeenAttributes::closed)
+        {
+            Some(seen) if seen.node == id && self.files.get(id).is_none() => Ok(seen),
+            Some(_) | None => self.getattr(id).await,
         }
     }
 
-    /// Attributes of an inode.
-    pub async fn getattr(&self, caller: Caller, inode: InodeId) -> FsResult<SeenAttributes> {
-        let Some(file) = self.files.get(inode) else {
-            let found = self.backlog.ask(self.backend.stat(inode)).await;
-            let mut attributes = found.map_err(|errno| self.stale_if_gone(inode, errno))?;
-            self.groups.note(&attributes);
-            // For the cluster a snapshot still has the file.
-            if attributes.links == 1 && self.names.lock().is_removed(inode) {
-                attributes.links = 0;
+    /// Attributes of a node.
+    pub(crate) async fn getattr(&self, id: INodeNo) -> FsResult<SeenAttributes> {
+        let view = self.files.get(id).map(|open| open.view.lock().clone());
+        let mut seen = match view.map(|view| (view.attributes, view.stored)) {
+            Some((Some(own), None)) => SeenAttributes::open(id, own),
+            Some(_) | None => {
+                let inode = self.inode_of(id)?;
+                if self.files.get(id).is_none() {
+                    self.refuse_moved(id)?;
+                }
+                let created = self.files.last_creation(inode);
+                let found = self.cluster.stat(inode).await;
+                let current = found.map_err(|errno| self.stale_if_gone(id, errno))?;
+                self.groups.note(&current);
+                match self.files.get(id) {
+                    Some(open) => self.seen_through(&open, current).await?,
+                    None if node(inode) == id => {
+                        SeenAttributes::closed(with_creation(current, created))
+                    }
+                    None => SeenAttributes::open(id, current),
+                }
             }
-            return Ok(SeenAttributes::published(attributes));
         };
-        let attributes = match file.visible() {
-            None => file.attributes(),
-            Some(visible) => Attributes {
-                inode,
-                ..self.backend.stat(visible).await?
-            },
-        };
-        Ok(SeenAttributes {
-            number: file.shown_number(caller.pid),
-            ..SeenAttributes::pending(attributes)
-        })
+        let mut names = self.names.lock();
+        names.note_attributes(&seen);
+        // For the cluster an old version still has the file.
+        if seen.attributes.links == 1 && names.is_removed(id) {
+            seen.attributes.links = 0;
+        }
+        Ok(seen)
     }
 
-    /// A file that was published as another inode is gone after its close, but its name is not.
+    /// The inode in the cluster that a node stands for.
+    pub(crate) fn inode_of(&self, id: INodeNo) -> FsResult<InodeId> {
+        let open = self
+            .files
+            .get(id)
+            .and_then(|open| open.view.lock().attributes);
+        open.map_or_else(|| inode(id), |open| Ok(open.inode))
+    }
+
+    /// A new file that has joined another host's is gone after its close, but its name is not.
     /// `ESTALE` makes the kernel look the name up again.
-    pub(super) fn stale_if_gone(&self, inode: InodeId, errno: Errno) -> Errno {
-        let has_name = || self.names.lock().last_place(inode).is_some();
-        if errno == Errno::NOENT && !inode.is_directory() && has_name() {
+    pub(super) fn stale_if_gone(&self, id: INodeNo, errno: Errno) -> Errno {
+        let is_file = inode(id).is_ok_and(|inode| !inode.is_directory());
+        if errno == Errno::NOENT && is_file && self.names.lock().last_place(id).is_some() {
             Errno::STALE
         } else {
             errno
         }
     }
 
-    /// The kernel dropped references to an inode.
-    pub fn forget(&self, inode: InodeId, lookups: u64) {
-        if self.names.lock().forget(inode, lookups) {
+    /// The same for a closed node whose own number is that of an old version by now.
+    pub(super) fn refuse_moved(&self, id: INodeNo) -> FsResult<()> {
+        let (own, (_, known)) = (inode(id)?, self.names.lock().last_seen(id));
+        if !own.is_directory() && known.is_some_and(|known| known.inode != own) {
+            return Err(Errno::STALE);
+        }
+        Ok(())
+    }
+
+    /// The kernel is told of an inode that this mount has just made.
+    pub(super) fn made(&self, place: EntryName, attributes: Attributes) -> SeenAttributes {
+        let seen = SeenAttributes::open(node(attributes.inode), attributes);
+        self.names.lock().looked_up(place, &seen);
+        seen
+    }
+
+    /// The kernel dropped references to a node.
+    pub(crate) fn forget(&self, id: INodeNo, lookups: u64) {
+        if let Some(inode) = self.names.lock().forget(id, lookups) {
             self.groups.forget(inode);
         }
     }
+}
 
-    /// Target of a symlink.
-    pub async fn read_link(&self, inode: InodeId) -> FsResult<Vec<u8>> {
-        self.backend.read_link(inode).await
+/// A directory has the time of its newest file, also before the cluster knows that file.
+fn with_creation(mut dir: Attributes, created: Option<eggs_proto::FileTime>) -> Attributes {
+    if let Some(created) = created.filter(|created| *created > dir.ctime) {
+        (dir.mtime, dir.ctime) = (created, created);
     }
+    dir
 }

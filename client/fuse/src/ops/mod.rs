@@ -1,23 +1,17 @@
 //! One module per kind of request.
 
 mod attributes;
-mod behind;
 mod directories;
-mod directory_changes;
-mod flock;
-mod guards;
-mod held_names;
+mod locks;
 mod lookup;
 mod names;
 mod open;
 mod release;
-mod unnamed;
 mod write;
 mod xattrs;
 
-pub use attributes::SetattrRequest;
-pub use lookup::SeenAttributes;
-pub(crate) use open::like;
-pub use open::{OpenedAs, OpenedFile};
-pub use release::ReleaseWork;
-pub use write::{CopyRequest, IoOrigin, WriteRequest};
+pub(crate) use attributes::SetattrRequest;
+pub(crate) use locks::{MountLocks, lock_request};
+pub(crate) use lookup::{LeaseEnd, SeenAttributes};
+pub(crate) use open::{OpenedAs, OpenedFile};
+pub(crate) use write::{CopyRequest, WriteRequest};

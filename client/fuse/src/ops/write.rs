@@ -1,208 +1,333 @@
 //! Reading and writing open files.
 
+use std::ops::Range;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_client::Sought;
-use fuser::{LockOwner, WriteFlags};
+use eggs_open_file::{TableOwner, WritePosition};
+use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES};
 
+use crate::adapter::WRITE_BYTES_MAX;
+use crate::cluster::told;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::handles::Handle;
-use crate::publication::{Access, TableOwner};
-use crate::shared_file::SharedFile;
+use crate::mount_metrics;
+use crate::node::{FileNode, FileState, LockedFile};
 
-/// Why the kernel reads or writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IoOrigin {
-    /// A process called `read` or `write`.
-    SystemCall,
-    /// Processes have mapped the file, and share its pages.
-    PageCache,
-}
-
-impl IoOrigin {
-    /// Pages that the kernel reads belong to no process.
-    pub const fn of_read(owner: Option<LockOwner>) -> Self {
-        match owner {
-            Some(_) => Self::SystemCall,
-            None => Self::PageCache,
-        }
-    }
-
-    /// The kernel marks pages that it writes.
-    pub const fn of_write(flags: WriteFlags) -> Self {
-        if flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            Self::PageCache
-        } else {
-            Self::SystemCall
-        }
-    }
-}
+/// Appended bytes are stored after this time, so that other hosts can follow the file.
+const APPEND_DELAY: Duration = Duration::from_millis(400);
+/// The next part of a system call that the kernel has split comes within this time.
+const SPLIT_PAUSE_MAX: Duration = Duration::from_secs(1);
+const SET_UID: u32 = 0o4000;
+const SET_GID: u32 = 0o2000;
+const GROUP_EXECUTE: u32 = 0o0010;
 
 /// One write of a process, or of pages that processes have mapped.
-pub struct WriteRequest {
-    /// The handle.
-    pub handle: u64,
-    /// The table of descriptors of the process.
-    pub owner: TableOwner,
+pub(crate) struct WriteRequest {
+    pub(crate) handle: u64,
+    /// The process; `None` for mapped pages.
+    pub(crate) owner: Option<TableOwner>,
     /// Where in the file; ignored with `O_APPEND`.
-    pub offset: u64,
+    pub(crate) offset: u64,
     /// Flags of the open file.
-    pub flags: i32,
-    /// Why the kernel writes.
-    pub origin: IoOrigin,
-    /// What to write.
-    pub data: Bytes,
+    pub(crate) flags: i32,
+    pub(crate) data: Bytes,
 }
 
 /// A part of a file that goes into another one.
-pub struct CopyRequest {
+pub(crate) struct CopyRequest {
     /// Handle of the file that has the bytes.
-    pub source: u64,
-    /// Where they begin in it.
-    pub source_offset: u64,
+    pub(crate) source: u64,
+    pub(crate) source_offset: u64,
     /// Handle of the file that gets them.
-    pub target: u64,
-    /// Where they are going to begin in it.
-    pub target_offset: u64,
+    pub(crate) target: u64,
+    pub(crate) target_offset: u64,
     /// How many, at most.
-    pub len: u64,
+    pub(crate) len: u64,
 }
 
 impl FileSystem {
     /// Reads from an open file.
-    pub async fn read(
-        &self,
+    pub(crate) async fn read(
+        self: &Arc<Self>,
         handle: u64,
         offset: u64,
         len: u32,
-        origin: IoOrigin,
     ) -> FsResult<Bytes> {
-        match self.handles.get(handle) {
-            Some(Handle::Read(reader)) => reader.read_at(offset, len as usize).await,
-            Some(Handle::Shared(file, _)) => {
-                if origin == IoOrigin::PageCache {
-                    file.mapped();
+        let open = self.handles.file(handle)?;
+        let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
+        // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
+        let bytes = match stored.filter(|stored| !open.writes || offset < stored.size()) {
+            Some(stored) => open.reader.read(&stored, offset, len).await?,
+            None => {
+                let mut file = node.lock().await?;
+                let end = offset.saturating_add(len.into());
+                if file.core.has_unsaved_appends() && end > file.core.base_size() {
+                    file.core.store();
+                    file = self.settle(node, file).await?;
+                } else if !file.core.differs_from_cluster() {
+                    let current = self.cluster.stat(file.attributes.inode).await?;
+                    self.follow_appends(node, &mut file, &current);
                 }
-                file.read(offset, len as usize).await
+                let FileState { core, content, .. } = &mut *file;
+                content.read(core, offset..end.min(core.size())).await?
             }
-            Some(Handle::Empty(empty)) => match self.files.get(empty.inode) {
-                Some(file) => file.read(offset, len as usize).await,
-                None => {
-                    let reader = empty.content(self.backend.as_ref()).await?;
-                    reader.read_at(offset, len as usize).await
-                }
-            },
-            Some(Handle::Directory(_)) => Err(Errno::ISDIR),
-            None => Err(Errno::BADF),
-        }
+        };
+        mount_metrics::count_read(bytes.len());
+        Ok(bytes)
     }
 
     /// Finds data or a hole in an open file.
-    pub async fn seek(&self, handle: u64, offset: u64, sought: Sought) -> FsResult<u64> {
-        let found = match self.handles.get(handle) {
-            Some(Handle::Read(reader)) => reader.seek(offset, sought).await?,
-            Some(Handle::Shared(file, _)) => file.seek(offset, sought).await?,
-            Some(Handle::Empty(empty)) => match self.files.get(empty.inode) {
-                Some(file) => file.seek(offset, sought).await?,
-                None => {
-                    let reader = empty.content(self.backend.as_ref()).await?;
-                    reader.seek(offset, sought).await?
-                }
-            },
-            Some(Handle::Directory(_)) => return Err(Errno::ISDIR),
-            None => return Err(Errno::BADF),
-        };
+    pub(crate) async fn seek(&self, handle: u64, offset: u64, sought: Sought) -> FsResult<u64> {
+        let file = self.handles.file(handle)?.node.lock().await?;
+        let found = file.content.seek(&file.core, offset, sought).await?;
         found.ok_or(Errno::NXIO)
     }
 
     /// Writes to an open file; at its end if that is how it was opened.
-    pub async fn write(self: &Arc<Self>, who: Caller, request: WriteRequest) -> FsResult<u32> {
-        let file = self.written(request.handle).await?;
-        let len = u32::try_from(request.data.len()).map_err(|_| Errno::INVAL)?;
-        if request.origin == IoOrigin::PageCache {
-            file.write_pages(request.offset, request.data).await?;
-            self.hold_while_mapped(&file).await;
+    pub(crate) async fn write(
+        self: &Arc<Self>,
+        who: Caller,
+        mut write: WriteRequest,
+    ) -> FsResult<u32> {
+        let node = &self.handles.file(write.handle)?.node.clone();
+        let len = u32::try_from(write.data.len()).map_err(|_| Errno::INVAL)?;
+        let mut file = node.lock().await?;
+        if write.owner.is_none() {
+            drop_unchanged(&mut file, &mut write).await?;
+        }
+        if write.data.is_empty() {
             return Ok(len);
         }
-        let offset = (request.flags & libc::O_APPEND == 0).then_some(request.offset);
-        file.write(who, request.owner, offset, request.data).await?;
-        if offset.is_none() {
-            file.mark_as_log();
+        let position = match (write.owner, write.flags & libc::O_APPEND, file.split_write) {
+            (None, _, _) | (_, 0, _) => WritePosition::At(write.offset),
+            (_, _, None) => WritePosition::End,
+            (_, _, Some(_)) => WritePosition::EndContinued,
+        };
+        file.core.prepare_write(position);
+        if std::mem::take(&mut file.has_failed) {
+            file.core.store();
         }
-        if request.flags & libc::O_DSYNC != 0 {
-            file.needs_durability();
+        file = self.settle(node, file).await?;
+        let offset = file.core.offset_of(position);
+        let range = offset..offset.saturating_add(write.data.len() as u64);
+        self.check_write(&file, (write.owner.map(|_| write.handle), position), &range)
+            .await?;
+        self.drop_privileges(who, &mut file).await?;
+        self.keep_bytes(&mut file, position, write.data).await?;
+        let owner = write.owner.unwrap_or(TableOwner::UNKNOWN);
+        file.core.wrote(owner, position, range.end - offset);
+        file.touch();
+        let is_full = len as usize > WRITE_BYTES_MAX as usize - PAGE_BYTES;
+        file.split_write = is_full.then(Instant::now);
+        if write.flags & libc::O_DSYNC != 0 {
+            file.core.synced();
+        } else if file.core.has_unsaved_appends() && !std::mem::replace(&mut file.stores_soon, true)
+        {
+            tokio::spawn(eggs_trace::inherit(
+                self.clone().store_appends(node.clone()),
+            ));
+        }
+        drop(self.settle(node, file).await?);
+        mount_metrics::count_written(len as usize);
+        // The kernel drops these pages before a write that bypasses them, but not always after it.
+        if write.owner.is_some() && node.view.lock().readers > 0 {
+            self.drop_pages(node.id, range).await;
         }
         Ok(len)
     }
 
-    /// Copies a part of a published file into an open one without moving its bytes:
+    /// Refuses now what would otherwise fail only in `close`, or not at all.
+    async fn check_write(
+        &self,
+        file: &FileState,
+        (handle, position): (Option<u64>, WritePosition),
+        range: &Range<u64>,
+    ) -> FsResult<()> {
+        if range.end > FILE_BYTES_MAX {
+            return Err(Errno::FBIG);
+        }
+        let fixed = file.core.fixed_bytes(handle);
+        if position == WritePosition::At(range.start) && range.start < fixed {
+            let stored = match &file.content.base {
+                Some(base) => base.seek(range.start, Sought::Data).await.map_err(told)?,
+                None => None,
+            };
+            if fixed == u64::MAX || stored.is_some_and(|stored| stored < range.end.min(fixed)) {
+                return Err(Errno::ROFS);
+            }
+        }
+        match range.end.saturating_sub(file.core.base_size()) {
+            growth @ 1.. if !file.core.is_replacement() => {
+                self.cluster.check_quota(file.place.dir, growth, 0).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn keep_bytes(
+        &self,
+        file: &mut FileState,
+        position: WritePosition,
+        data: Bytes,
+    ) -> FsResult<()> {
+        let (dir, inode) = (self.cluster.inside(file.place.dir), file.attributes.inode);
+        let stream = || self.cluster.client.create_content(dir, inode);
+        let stream = (!file.core.appends(position)).then_some(stream);
+        let offset = file.core.offset_of(position);
+        file.content.write(&file.core, (offset, data), stream).await
+    }
+
+    /// The kernel leaves this to the file system when it writes without its page cache.
+    async fn drop_privileges(&self, who: Caller, file: &mut FileState) -> FsResult<()> {
+        let mode = file.attributes.mode;
+        let bits = SET_UID
+            | if mode & GROUP_EXECUTE == 0 {
+                0
+            } else {
+                SET_GID
+            };
+        if who.uid == 0 || mode & bits == 0 {
+            return Ok(());
+        }
+        let change = AttributeChange {
+            mode: Some(mode & !bits),
+            ..AttributeChange::default()
+        };
+        self.change_open_file(file, change).await
+    }
+
+    /// Stores appended bytes in a moment, between two system calls. After a failure, the next write
+    /// tries again and gets the error.
+    async fn store_appends(self: Arc<Self>, node: Arc<FileNode>) -> FsResult<()> {
+        loop {
+            tokio::time::sleep(APPEND_DELAY).await;
+            let mut file = node.lock().await?;
+            if !file.core.has_unsaved_appends() {
+                file.stores_soon = false;
+                return Ok(());
+            }
+            if file
+                .split_write
+                .is_some_and(|at| at.elapsed() < SPLIT_PAUSE_MAX)
+            {
+                continue;
+            }
+            file.core.store();
+            if self.settle(&node, file).await.is_err() {
+                node.lock().await?.has_failed = true;
+                tokio::time::sleep(10 * APPEND_DELAY).await;
+            }
+        }
+    }
+
+    /// Gives an open file a size: through a handle, or for `O_TRUNC`. Its time changes also if its
+    /// size does not.
+    pub(super) async fn resize(
+        self: &Arc<Self>,
+        who: Caller,
+        (node, mut file): (&Arc<FileNode>, LockedFile),
+        handle: Option<u64>,
+        size: u64,
+    ) -> FsResult<LockedFile> {
+        if size > FILE_BYTES_MAX {
+            return Err(Errno::FBIG);
+        }
+        if size != 0 && size != file.core.size() && size < file.core.fixed_bytes(handle) {
+            return Err(Errno::ROFS);
+        }
+        file.core.prepare_resize(size);
+        file = self.settle(node, file).await?;
+        let state = &mut *file;
+        if size < state.core.size() || size == 0 {
+            state.content.cut(&state.core, size).await?;
+        }
+        match handle {
+            Some(handle) => state.core.resize(handle, size),
+            None => state.core.replace(),
+        }
+        if size == 0 {
+            state.began_by = who.pid;
+        }
+        let touch = AttributeChange {
+            mtime: Some(eggs_proto::NewTime::Now),
+            ..AttributeChange::default()
+        };
+        match self.change_open_file(state, touch).await {
+            // An identity may truncate a file that it does not own.
+            Ok(()) | Err(Errno::ACCES | Errno::PERM) => self.settle(node, file).await,
+            Err(errno) => Err(errno),
+        }
+    }
+
+    /// Copies a part of a stored file into an open one without moving its bytes:
     /// `copy_file_range(2)`, which `cp` uses. If that is not possible, the kernel reads and writes
     /// them.
-    pub async fn copy_range(&self, who: Caller, copy: CopyRequest) -> FsResult<u64> {
-        let source = match self.handles.get(copy.source) {
-            Some(Handle::Read(reader)) => reader,
-            Some(Handle::Shared(..) | Handle::Empty(_) | Handle::Directory(_)) => {
-                return Err(Errno::OPNOTSUPP);
-            }
-            None => return Err(Errno::BADF),
-        };
-        let file = self.written(copy.target).await?;
-        let offsets = (copy.source_offset, copy.target_offset);
-        let copied = file.copy_from(who, &source, offsets, copy.len).await?;
-        copied.ok_or(Errno::OPNOTSUPP)
+    pub(crate) async fn copy_range(self: &Arc<Self>, copy: CopyRequest) -> FsResult<u64> {
+        let source = self.handles.file(copy.source)?;
+        let stored = source.node.view.lock().stored.clone();
+        let source = source.reader.of(&*stored.ok_or(Errno::OPNOTSUPP)?);
+        let node = &self.handles.file(copy.target)?.node.clone();
+        let (offset, mut file) = (copy.target_offset, node.lock().await?);
+        file.core.prepare_write(WritePosition::At(offset));
+        file = self.settle(node, file).await?;
+        let len = copy
+            .len
+            .min(source.size().saturating_sub(copy.source_offset));
+        let state = &mut *file;
+        let is_near = source.inode().shard() == state.attributes.inode.shard();
+        let is_next = (copy.source_offset, offset) == (state.core.size(), state.core.size());
+        if !is_near || !is_next || (len > 0 && !state.content.copy_from(&state.core, &source)) {
+            return Err(Errno::OPNOTSUPP);
+        }
+        if len > 0 {
+            state
+                .core
+                .wrote(TableOwner::UNKNOWN, WritePosition::At(offset), len);
+            state.touch();
+            node.update_view(state);
+        }
+        Ok(len)
     }
 
     /// Extends an open file. Space is never reserved, and punching holes is refused.
-    pub async fn allocate(
-        &self,
+    pub(crate) async fn allocate(
+        self: &Arc<Self>,
         who: Caller,
         handle: u64,
-        range: std::ops::Range<u64>,
+        end: u64,
         mode: i32,
     ) -> FsResult<()> {
-        let file = self.written(handle).await?;
+        let node = &self.handles.file(handle)?.node.clone();
+        let file = node.lock().await?;
         match mode {
-            0 => file.extend(who, range.end).await,
-            // Space is never reserved, so this only checks the range.
-            libc::FALLOC_FL_KEEP_SIZE => Ok(()),
+            0 if end > file.core.size() => self
+                .resize(who, (node, file), Some(handle), end)
+                .await
+                .map(drop),
+            0 | libc::FALLOC_FL_KEEP_SIZE => Ok(()),
             _ => Err(Errno::OPNOTSUPP),
         }
     }
+}
 
-    /// Waits for what is on its way to the disks. Where files can be edited, it also becomes
-    /// visible: a program that edits expects to keep everything before an `fsync`. Elsewhere that
-    /// is what closing is for.
-    pub async fn sync(&self, handle: u64) -> FsResult<()> {
-        match self.handles.get(handle) {
-            Some(Handle::Shared(file, _)) => {
-                self.sync_closed(&file).await?;
-                if self.may_edit(file.place().dir).await? {
-                    self.publish(&file).await
-                } else {
-                    file.sync().await
-                }
-            }
-            Some(Handle::Read(_) | Handle::Empty(_) | Handle::Directory(_)) => Ok(()),
-            None => Err(Errno::BADF),
-        }
-    }
-
-    /// What a `close` has acknowledged is stored before another descriptor changes it.
-    async fn written(&self, handle: u64) -> FsResult<Arc<SharedFile>> {
-        match self.handles.get(handle) {
-            Some(Handle::Shared(file, Access::Write)) => {
-                self.stored(file.node).await;
-                Ok(file)
-            }
-            Some(
-                Handle::Shared(_, Access::Read)
-                | Handle::Read(_)
-                | Handle::Empty(_)
-                | Handle::Directory(_),
-            )
-            | None => Err(Errno::BADF),
-        }
-    }
+/// The kernel writes whole pages back. The bytes at both ends that no program has changed must not
+/// overwrite what another host has written there.
+async fn drop_unchanged(file: &mut FileState, write: &mut WriteRequest) -> FsResult<()> {
+    let end = file.core.size().min(write.offset + write.data.len() as u64);
+    write
+        .data
+        .truncate(end.saturating_sub(write.offset) as usize);
+    let old = file.content.read(&file.core, write.offset..end).await?;
+    let differs = |(old, new): (&u8, &u8)| old != new;
+    let first = old.iter().zip(&write.data[..]).position(differs);
+    let last = old.iter().zip(&write.data[..]).rposition(differs);
+    let changed = first
+        .zip(last)
+        .map_or(0..0, |(first, last)| first..last + 1);
+    write.offset += changed.start as u64;
+    write.data = write.data.slice(changed);
+    Ok(())
 }

@@ -2,74 +2,98 @@
 
 use std::sync::Arc;
 
-use eggs_proto::{AttributeChange, InodeId, Xattr, XattrMode, XattrName};
+use eggs_proto::{AttributeChange, Xattr, XattrMode, XattrName};
+use fuser::INodeNo;
 
 use super::SetattrRequest;
+use crate::cluster::told;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::xattrs::{Xattrs, list};
+use crate::node::LockedFile;
+use crate::xattrs::{self, list};
 
 impl FileSystem {
     /// The value of an extended attribute.
-    pub async fn get_xattr(&self, inode: InodeId, name: &XattrName) -> FsResult<Vec<u8>> {
-        match self.xattrs_at(inode) {
-            Err(all) => all.get(name).cloned().ok_or(Errno::NODATA),
-            Ok(inode) => self.backend.xattr(inode, name).await,
+    pub(crate) async fn get_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<Vec<u8>> {
+        match self.keeper_of_xattrs(id).await {
+            Some(file) => file.xattrs.get(name).cloned().ok_or(Errno::NODATA),
+            None => self
+                .cluster
+                .client
+                .xattr(self.holder(id)?, name)
+                .await
+                .map_err(told),
         }
     }
 
     /// The names of all extended attributes, each ended by NUL.
-    pub async fn list_xattrs(&self, who: Caller, inode: InodeId) -> FsResult<Vec<u8>> {
-        match self.xattrs_at(inode) {
-            Err(all) => Ok(list(all.keys(), who.uid)),
-            Ok(inode) => {
-                let all = self.backend.xattrs(inode).await?;
-                Ok(list(all.iter().map(|one| &one.name), who.uid))
-            }
+    pub(crate) async fn list_xattrs(&self, who: Caller, id: INodeNo) -> FsResult<Vec<u8>> {
+        if let Some(file) = self.keeper_of_xattrs(id).await {
+            return Ok(list(file.xattrs.keys(), who.uid));
         }
+        let all = self
+            .cluster
+            .client
+            .xattrs(self.holder(id)?)
+            .await
+            .map_err(told)?;
+        Ok(list(all.iter().map(|one| &one.name), who.uid))
     }
 
     /// Sets an extended attribute.
-    pub async fn set_xattr(&self, inode: InodeId, xattr: Xattr, mode: XattrMode) -> FsResult<()> {
-        if let Some(file) = self.files.get(inode) {
-            return file.set_xattr(self.backend.as_ref(), xattr, mode).await;
+    pub(crate) async fn set_xattr(
+        &self,
+        id: INodeNo,
+        xattr: Xattr,
+        mode: XattrMode,
+    ) -> FsResult<()> {
+        match self.keeper_of_xattrs(id).await {
+            Some(mut file) => xattrs::set(&mut file.xattrs, xattr, mode),
+            None => self
+                .cluster
+                .client
+                .set_xattr(self.holder(id)?, xattr, mode)
+                .await
+                .map_err(told),
         }
-        self.backend.set_xattr(inode, xattr, mode).await
     }
 
     /// Sets the permission bits alone.
-    pub async fn set_permissions(
+    pub(crate) async fn set_permissions(
         self: &Arc<Self>,
         who: Caller,
-        inode: InodeId,
+        id: INodeNo,
         permissions: u32,
     ) -> FsResult<()> {
-        let mode = self.getattr(who, inode).await?.attributes.mode & eggs_proto::MODE_MASK;
-        let attributes = AttributeChange {
+        let mode = self.getattr(id).await?.attributes.mode & eggs_proto::MODE_MASK;
+        let mut change = SetattrRequest::default();
+        change.attributes = AttributeChange {
             mode: Some(mode & !0o777 | permissions),
             ..AttributeChange::default()
         };
-        let change = SetattrRequest {
-            size: None,
-            handle: None,
-            attributes,
-        };
-        self.setattr(who, inode, change).await.map(drop)
+        self.setattr(who, id, change).await.map(drop)
     }
 
     /// Removes an extended attribute.
-    pub async fn remove_xattr(&self, inode: InodeId, name: &XattrName) -> FsResult<()> {
-        if let Some(file) = self.files.get(inode) {
-            return file.remove_xattr(self.backend.as_ref(), name).await;
+    pub(crate) async fn remove_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<()> {
+        match self.keeper_of_xattrs(id).await {
+            Some(mut file) => file.xattrs.remove(name).map(drop).ok_or(Errno::NODATA),
+            None => self
+                .cluster
+                .client
+                .remove_xattr(self.holder(id)?, name)
+                .await
+                .map_err(told),
         }
-        self.backend.remove_xattr(inode, name).await
     }
 
-    /// The inode that has them, or those of a file that is not visible yet.
-    fn xattrs_at(&self, inode: InodeId) -> Result<InodeId, Xattrs> {
-        match self.files.get(inode) {
-            Some(file) => file.xattrs(),
-            None => Ok(inode),
-        }
+    /// The open file, if the cluster has no inode for its attributes yet.
+    async fn keeper_of_xattrs(&self, id: INodeNo) -> Option<LockedFile> {
+        let file = self.files.get(id)?.lock().await.ok()?;
+        file.keeps_attributes().then_some(file)
+    }
+
+    fn holder(&self, id: INodeNo) -> FsResult<eggs_proto::InodeId> {
+        Ok(self.cluster.inside(self.inode_of(id)?))
     }
 }

@@ -11,7 +11,7 @@ use object_store::Attributes;
 use super::{OpenUpload, UploadId, UploadIntent, UploadedPart, parse_name};
 use crate::object_error::failed;
 use crate::properties::{attributes_of, xattrs_of};
-use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, PutCondition};
+use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, PutCondition};
 
 /// Parts looked up or removed at the same time.
 const IN_FLIGHT: usize = 32;
@@ -67,10 +67,12 @@ impl ObjectTree {
         let checks = parts.iter().copied();
         let checks = checks.map(|part| self.check_part(key, (spool, id), part));
         let checks = stream::iter(checks).buffered(IN_FLIGHT);
-        checks.try_collect::<()>().await?;
+        let files: Vec<InodeId> = checks.try_collect().await?;
         let mut writer = self.begin(key, &attributes).await?;
-        for UploadedPart { version, .. } in parts {
-            let appended = writer.writer.append_from(version.inode, 0..version.size);
+        for (file, UploadedPart { version, .. }) in files.into_iter().zip(parts) {
+            let reader = self.client.open_version(file, version.id).await;
+            let reader = reader.map_err(failed(key))?;
+            let appended = writer.writer.append_from(&reader, 0..version.size);
             appended.await.map_err(failed(key))?;
         }
         let object = writer.finish(condition).await?;
@@ -104,10 +106,7 @@ impl ObjectTree {
                 continue;
             };
             if of == id {
-                let version = ObjectVersion {
-                    inode: entry.dentry.inode,
-                    size: attributes.size,
-                };
+                let version = attributes.content().into();
                 let part = UploadedPart { number, version };
                 parts.insert(number, (part, entry.dentry.created));
             }
@@ -193,12 +192,13 @@ impl ObjectTree {
         Ok(uploads)
     }
 
+    /// Returns the file of a part, if it has the content that was uploaded.
     async fn check_part(
         &self,
         key: &ObjectKey,
         (spool, id): (InodeId, UploadId),
         part: UploadedPart,
-    ) -> Result<(), ObjectError> {
+    ) -> Result<InodeId, ObjectError> {
         let UploadedPart { number, version } = part;
         let other = || ObjectError::NoPart {
             key: key.to_string(),
@@ -208,9 +208,10 @@ impl ObjectTree {
             Err(error) if error.is_not_found() => return Err(other()),
             found => found.map_err(failed(key))?,
         };
-        let size = found.attributes.map(|attributes| attributes.size);
-        let same = found.inode == version.inode && size == Some(version.size);
-        same.then_some(()).ok_or_else(other)
+        let same = found
+            .attributes
+            .is_some_and(|now| version == now.content().into());
+        same.then_some(found.inode).ok_or_else(other)
     }
 
     async fn remove_upload(&self, (spool, id): (InodeId, UploadId)) -> Result<(), ClientError> {

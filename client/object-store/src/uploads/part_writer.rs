@@ -64,7 +64,8 @@ impl PartWriter {
         object: &FoundObject,
         range: Range<u64>,
     ) -> Result<(), ObjectError> {
-        let copied = self.writer.append_from(object.version.inode, range).await;
+        let reader = self.tree.read(object).await?;
+        let copied = self.writer.append_from(&reader, range).await;
         copied.map_err(failed(&object.key))
     }
 
@@ -81,10 +82,10 @@ impl PartWriter {
             ctime: None,
         };
         let linked = self.writer.publish(publication).await;
-        let inode = linked.map_err(failed(&self.key))?.inode;
+        let id = linked.map_err(failed(&self.key))?.inode;
         Ok(UploadedPart {
             number: self.number,
-            version: ObjectVersion { inode, size },
+            version: ObjectVersion { id, size },
         })
     }
 }

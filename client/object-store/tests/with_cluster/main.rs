@@ -41,6 +41,7 @@ async fn an_object_store_on_a_cluster() {
     own::of_two_writers_one_wins(&client).await;
     own::symlinks_lead_nowhere(&client).await;
     own::renames_are_atomic_and_replace_as_told(&client).await;
+    own::versions_follow_changes_in_place(&client).await;
     own::parts_become_extents(&client).await;
     own::what_is_dropped_leaves_nothing(&client).await;
     latest::publish_latest(&store(&client, "latest").await)

@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
-use eggs_client::Client;
+use eggs_client::{Client, CommitTarget, ReplacedContent};
 use eggs_object_store::{ObjectError, ObjectKey, PutCondition, UploadedPart};
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{KeepOld, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Name};
 use futures::TryStreamExt as _;
 use object_store::path::Path;
-use object_store::{Attributes, Error, ObjectStore as _, ObjectStoreExt as _, PutMode};
+use object_store::{
+    Attributes, Error, GetOptions, ObjectMeta, ObjectStore as _, ObjectStoreExt as _, PutMode,
+    UpdateVersion,
+};
 
 use crate::{NEW, store};
 
@@ -146,6 +150,7 @@ pub async fn parts_become_extents(client: &Client) {
             offset: 0,
             limit: 100,
             cookie: None,
+            version: None,
         };
         let ShardReply::Extents { extents, .. } =
             client.shard_query(file.shard(), query).await.unwrap()
@@ -160,7 +165,7 @@ pub async fn parts_become_extents(client: &Client) {
     };
     let mut stored = Vec::new();
     for part in &parts {
-        stored.extend(blocks(part.version.inode).await);
+        stored.extend(blocks(part.version.id).await);
     }
     let other = ObjectKey::new("other").unwrap();
     let stolen = tree
@@ -174,7 +179,7 @@ pub async fn parts_become_extents(client: &Client) {
         .complete_upload(&key, id, &parts, PutCondition::Absent)
         .await
         .unwrap();
-    assert_eq!(blocks(object.version.inode).await, stored);
+    assert_eq!(blocks(object.inode).await, stored);
     let whole = store
         .get(&Path::from("deep/er/object"))
         .await
@@ -241,4 +246,63 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
     ));
     assert!(keys(&store).await.is_empty());
     wait_until(false).await;
+}
+
+/// Appends and replaces as a mount does, so the file keeps its inode.
+pub async fn versions_follow_changes_in_place(client: &Client) {
+    let store = store(client, "growing").await;
+    let (path, key) = (Path::from("log"), ObjectKey::new("log").unwrap());
+    let read = async |version: &Option<String>| {
+        let options = GetOptions {
+            version: version.clone(),
+            ..GetOptions::default()
+        };
+        let got = store.get_opts(&path, options).await.unwrap();
+        got.bytes().await.unwrap()
+    };
+    let is_outdated = async |seen: UpdateVersion| {
+        let put = store.put_opts(&path, "lost".into(), PutMode::Update(seen).into());
+        matches!(put.await, Err(Error::Precondition { .. }))
+    };
+    let first = store.put(&path, "one".into()).await.unwrap();
+    let (tree, dir) = (store.tree(), store.tree().root());
+    let file = tree.find(&key).await.unwrap().inode;
+
+    client.append(dir, file, b" two").await.unwrap();
+    let grown = store.head(&path).await.unwrap();
+    assert_ne!(grown.e_tag, first.e_tag);
+    assert_eq!(read(&first.version).await, "one");
+    assert!(is_outdated(first.clone().into()).await);
+
+    let found = tree.find(&key).await.unwrap();
+    let mut writer = client.create_content(dir, file);
+    writer.write(b"another").await.unwrap();
+    let target = CommitTarget {
+        dir,
+        file,
+        draft: None,
+        turn: None,
+        mtime: None,
+    };
+    let name = Name::new("log").unwrap();
+    let old = ReplacedContent {
+        base: None,
+        place: EntryName { dir, name },
+        keep: KeepOld::Always,
+    };
+    writer.replace(target, old).await.unwrap();
+    let replaced = store.head(&path).await.unwrap();
+    assert_eq!(replaced.size, grown.size);
+    assert_ne!(replaced.e_tag, grown.e_tag);
+    let reader = tree.read(&found).await.unwrap();
+    assert_eq!(reader.read_at(0, 100).await.unwrap(), "one two");
+    assert_eq!(read(&first.version).await, "one");
+    assert_eq!(read(&grown.version).await, "one two");
+    let seen = |meta: ObjectMeta| UpdateVersion {
+        e_tag: meta.e_tag,
+        version: None,
+    };
+    assert!(is_outdated(seen(grown)).await);
+    assert!(!is_outdated(seen(replaced.clone())).await);
+    assert_eq!(read(&replaced.version).await, "another");
 }

@@ -69,7 +69,7 @@ class RawReader(io.RawIOBase):
 
 
 class FileReader(io.BufferedReader):
-    """A file open for reading, with a buffer. Its bytes never change, also when another file gets its name."""
+    """A file open for reading, with a buffer. It keeps the bytes that the file had when it was opened."""
 
     raw: RawReader
 

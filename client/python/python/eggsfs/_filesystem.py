@@ -38,12 +38,14 @@ def connect(
 class DirEntry:
     """What a directory holds: a name with its attributes, which cost no further request."""
 
-    __slots__ = ("_status", "name", "path")
+    __slots__ = ("_status", "name", "path", "version")
 
-    def __init__(self, directory: str, name: str, status: os.stat_result) -> None:
+    def __init__(self, directory: str, name: str, status: _native.Status) -> None:
         self.name = name
         self.path = os.path.join(directory, name)
-        self._status = status
+        self._status = _stat_result(status)
+        self.version = status[-1]
+        """The version of the content. Files with the same version and size have the same bytes."""
 
     def stat(self) -> os.stat_result:
         """The attributes when the directory was listed. Those of a symlink are its own."""
@@ -118,14 +120,14 @@ class FileSystem:
     ) -> Any:
         """Opens a file like the built-in `open`, in the modes r, w, x and a, with b for bytes.
 
-        What is written becomes visible, whole, when the file is closed. `a` makes a new version, which shares what it can with
-        the old one.
+        What is written becomes visible, whole, when the file is closed. `a` appends in one piece then, also beside other
+        writers, and earlier after each 16 MiB.
         buffering: bytes that are read at least; 0 for none.
         """
         kind = mode.replace("b", "").replace("t", "")
         is_binary = "b" in mode
         if kind not in ("r", "w", "x", "a") or len(mode) > 2 or (is_binary and "t" in mode):
-            raise ValueError(f"mode {mode!r}: use r, w, x or a, with b for bytes; a file that exists never changes")
+            raise ValueError(f"mode {mode!r}: use r, w, x or a, with b for bytes")
         if is_binary and (encoding or errors or newline):
             raise ValueError("bytes have no encoding, errors or newline")
         name = os.fspath(path)
@@ -168,6 +170,10 @@ class FileSystem:
         """The attributes of a file or directory."""
         return _stat_result(self._native.stat(os.fsencode(path), follow_symlinks))
 
+    def entry(self, path: StrPath, *, follow_symlinks: bool = True) -> DirEntry:
+        """The attributes of a file or directory, with the version of its content."""
+        return DirEntry(*os.path.split(path), self._native.stat(os.fsencode(path), follow_symlinks))
+
     def exists(self, path: StrPath) -> bool:
         """Whether a path stands for something."""
         return self._mode(path) != 0
@@ -190,7 +196,7 @@ class FileSystem:
         """The entries of a directory with their attributes, page by page."""
         directory = os.fspath(path)
         for name, status in self._native.scan(os.fsencode(directory)):
-            yield DirEntry(directory, os.fsdecode(name), _stat_result(status))
+            yield DirEntry(directory, os.fsdecode(name), status)
 
     def listdir(self, path: StrPath = "/") -> list[str]:
         """The names in a directory, in no order."""
@@ -258,7 +264,7 @@ def _reconnect(registry: str, secret_file: str | None, timeout: float) -> FileSy
 
 
 def _stat_result(status: _native.Status) -> os.stat_result:
-    mode, inode, links, uid, gid, size, atime, mtime, ctime, physical = status
+    mode, inode, links, uid, gid, size, atime, mtime, ctime, physical, _version = status
     seconds = [time // 10**9 for time in (atime, mtime, ctime)]
     more = {
         "st_atime": atime / 1e9,

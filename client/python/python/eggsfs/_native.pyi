@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing_extensions import Buffer
 
 # Mode, inode, links, uid, gid, size; access, content and change time in nanoseconds; bytes on disks.
-Status = tuple[int, int, int, int, int, int, int, int, int, int]
+Status = tuple[int, int, int, int, int, int, int, int, int, int, int]
 
 class Session:
     def __new__(cls, registry: str, secret_file: str | None, timeout: float) -> Session: ...

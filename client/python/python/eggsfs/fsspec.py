@@ -20,7 +20,7 @@ from fsspec.spec import AbstractFileSystem
 from fsspec.utils import stringify_path
 
 from ._files import FileWriter, TextWriter
-from ._filesystem import FileSystem
+from ._filesystem import DirEntry, FileSystem
 
 _KINDS = {stat.S_IFDIR: "directory", stat.S_IFREG: "file"}
 _REGISTRY = re.compile(r"[^/]+:\d+(?=/|$)")
@@ -91,15 +91,15 @@ class EggsFileSystem(AbstractFileSystem):
 
     def info(self, path: str, **_options: Any) -> dict[str, Any]:
         path = self._strip_protocol(path)
-        status = self.native.stat(path, follow_symlinks=False)
-        return self._info(path, status)
+        return self._info(path, self.native.entry(path, follow_symlinks=False))
 
-    def _info(self, path: str, status: os.stat_result) -> dict[str, Any]:
-        info = {"name": path, "islink": stat.S_ISLNK(status.st_mode)}
+    def _info(self, path: str, entry: DirEntry) -> dict[str, Any]:
+        info = {"name": path, "islink": entry.is_symlink()}
         if info["islink"]:
             info["destination"] = self.native.readlink(path)
             with contextlib.suppress(FileNotFoundError):  # it may lead nowhere
-                status = self.native.stat(path)
+                entry = self.native.entry(path)
+        status = entry.stat()
         return info | {
             "size": 0 if stat.S_ISDIR(status.st_mode) else status.st_size,
             "type": _KINDS.get(stat.S_IFMT(status.st_mode), "other"),
@@ -109,13 +109,14 @@ class EggsFileSystem(AbstractFileSystem):
             "uid": status.st_uid,
             "gid": status.st_gid,
             "ino": status.st_ino,
+            "version": entry.version,  # fsspec derives `ukey` and `checksum` from all of this
             "nlink": status.st_nlink,
         }
 
     def ls(self, path: str, detail: bool = True, **_options: Any) -> list[Any]:
         path = self._strip_protocol(path)
         try:
-            infos = [self._info(entry.path, entry.stat()) for entry in self.native.scandir(path)]
+            infos = [self._info(entry.path, entry) for entry in self.native.scandir(path)]
         except NotADirectoryError:
             infos = [self.info(path)]
         return infos if detail else [info["name"] for info in infos]

@@ -6,9 +6,10 @@ use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::registry::RegistryRequest;
 use eggs_proto::shard::{
-    AddName, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, HoldRequest,
-    LeaseRequest, LockName, Publish, PublishTarget, RemoveXattr, RenameDentry, ReserveFiles,
-    ReserveName, SetAttributes, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest,
+    AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
+    CreateWithExtent, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace, Publish,
+    PublishTarget, RemoveXattr, RenameDentry, RenewDraft, ReserveFiles, ReserveName, SaveDraft,
+    SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest,
     ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind};
@@ -25,7 +26,7 @@ pub enum AccessNeed {
     /// The mode of a directory permits this.
     Mode(InodeId, DirectoryUse),
     /// A right to an inode: to a directory as above, to a file in the directory that holds it. The
-    /// cookie opens a file that is being written.
+    /// cookie opens a file that is being written. A request has at most one such need.
     Inode(InodeId, InodeUse, Option<Cookie>),
     /// Files may belong to this user.
     Owner(u32),
@@ -37,8 +38,8 @@ pub enum AccessNeed {
     Group(InodeId, u32),
     /// A new file may take this name, or is the next version of the file that has it.
     Place(EntryName, Ownership),
-    /// This file may get new content and ownership.
-    Rewrite(InodeId, Ownership),
+    /// A draft for this file may have this ownership. It keeps it if it is set aside.
+    Draft(InodeId, Ownership),
     /// The sticky bit does not protect this name.
     Displace(EntryName),
     /// The sticky bit of a directory does not protect this old version.
@@ -54,6 +55,10 @@ pub enum InodeUse {
     Attributes,
     /// It reads the content, or the value of an extended attribute.
     Content,
+    /// It uses a lock that needs no right to write. The client may have opened the file either way.
+    Lock,
+    /// It changes the content, or keeps other clients from changing it.
+    Write,
     /// It changes attributes.
     Change,
 }
@@ -62,8 +67,8 @@ impl InodeUse {
     /// The right that the directory of the inode has to give.
     pub const fn right(self) -> AccessRight {
         match self {
-            Self::Attributes | Self::Content => Read,
-            Self::Change => Write,
+            Self::Attributes | Self::Content | Self::Lock => Read,
+            Self::Write | Self::Change => Write,
         }
     }
 }
@@ -87,22 +92,33 @@ fn begins_file(dir: InodeId) -> Vec<AccessNeed> {
     vec![Directory(dir, Write), AccessNeed::Mode(dir, Search)]
 }
 
-/// The needs of a request that shows new content. `place` says where.
-fn publishes(
-    dir: InodeId,
-    attributes: &NewAttributes,
-    place: impl FnOnce(Ownership) -> AccessNeed,
-) -> Vec<AccessNeed> {
-    let new = attributes.into();
-    [begins_file(dir), vec![AccessNeed::NewMode(new), place(new)]].concat()
+/// The needs of a request that shows new content under a name.
+fn publishes_at(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
+    let (name, new) = (name.clone(), attributes.into());
+    let place = AccessNeed::Place(EntryName { dir, name }, new);
+    [begins_file(dir), vec![AccessNeed::NewMode(new), place]].concat()
 }
 
-/// The same for a name.
-fn publishes_at(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
-    let name = name.clone();
-    publishes(dir, attributes, |new| {
-        AccessNeed::Place(EntryName { dir, name }, new)
-    })
+/// The needs of a request that replaces the content of a file, which then stays in `dir`.
+fn replaces_content(file: InodeId, dir: InodeId) -> Vec<AccessNeed> {
+    [vec![Inode(file, InodeUse::Write, None)], begins_file(dir)].concat()
+}
+
+/// The needs of a request that says what a draft is meant for.
+fn of_terms(terms: &DraftTerms) -> Vec<AccessNeed> {
+    match terms.replaces {
+        Some(file) => replaces_content(file, terms.place.dir),
+        None => inside(terms.place.dir, Change),
+    }
+}
+
+/// Returns true if only a writer may take this lock. Any open file may take a `flock`.
+fn is_for_writers(lock: &LockRange) -> bool {
+    match lock.space {
+        LockSpace::Flock => false,
+        LockSpace::Record => lock.kind == LockKind::Exclusive,
+        LockSpace::Turn => true,
+    }
 }
 
 /// What a request to a shard needs.
@@ -115,7 +131,8 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
             of_change(change)
         }
         ShardRequest::Lease(LeaseRequest { dir, .. }) => inside(*dir, List),
-        ShardRequest::HoldName(HoldRequest { dir, .. }) => inside(*dir, Change),
+        // Only the owner of drafts knows its number.
+        ShardRequest::AwaitRecall(_) => Vec::new(),
         ShardRequest::ChangeFor { .. } => vec![Unrestricted],
     }
 }
@@ -132,6 +149,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         }
         Q::GetXattr { inode, .. } => vec![Inode(*inode, InodeUse::Content, None)],
         Q::Extents { file, cookie, .. } => vec![Inode(*file, InodeUse::Content, *cookie)],
+        Q::TestLock { file, .. } => vec![Inode(*file, InodeUse::Lock, None)],
         // They concern the whole shard.
         Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
@@ -171,11 +189,38 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             PublishTarget::Name { dir, name, .. } | PublishTarget::Version { dir, name, .. } => {
                 publishes_at(*dir, name, attributes)
             }
-            PublishTarget::Content { dir, of, .. } => {
-                publishes(*dir, attributes, |new| AccessNeed::Rewrite(*of, new))
-            }
         },
-        C::LockName(LockName { dir, .. }) => inside(*dir, Search),
+        C::Commit(CommitContent {
+            file,
+            draft: None,
+            change,
+            ..
+        }) => match change {
+            ContentChange::Append(_) | ContentChange::Extend { .. } => {
+                vec![Inode(*file, InodeUse::Write, None)]
+            }
+            ContentChange::Replace { place, .. } => replaces_content(*file, place.dir),
+        },
+        C::SaveDraft(SaveDraft {
+            attributes, terms, ..
+        }) => {
+            let new = attributes.into();
+            let owner = match terms.replaces {
+                Some(file) => AccessNeed::Draft(file, new),
+                None => Owner(attributes.uid),
+            };
+            [of_terms(terms), vec![AccessNeed::NewMode(new), owner]].concat()
+        }
+        C::RenewDraft(RenewDraft { terms, .. }) => of_terms(terms),
+        C::SetLocks(SetLocks { file, locks, .. }) => {
+            if locks.is_empty() {
+                Vec::new() // a client that has lost its rights may still unlock
+            } else if locks.iter().any(is_for_writers) {
+                vec![Inode(*file, InodeUse::Write, None)]
+            } else {
+                vec![Inode(*file, InodeUse::Lock, None)]
+            }
+        }
         C::ReserveName(ReserveName { dir, .. }) => inside(*dir, Change),
         C::Unlink(UnlinkFile { dir, name, .. }) | C::AddName(AddName { dir, name, .. }) => {
             displacing(*dir, [name])
@@ -207,7 +252,9 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             vec![Inode(*inode, InodeUse::Change, None)]
         }
         // The other file becomes readable.
-        C::ShareExtents(ShareExtents { from, .. }) => vec![Inode(*from, InodeUse::Content, None)],
+        C::ShareExtents(ShareExtents {
+            from, from_cookie, ..
+        }) => vec![Inode(*from, InodeUse::Content, *from_cookie)],
         // The shard compares the cookie, which only the writer of the file knows.
         C::AddInline(_)
         | C::AddHole(_)
@@ -215,6 +262,8 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::ReplaceBlocks(_)
         | C::CertifyExtent(_)
         | C::KeepAlive(_)
+        | C::Commit(CommitContent { draft: Some(_), .. })
+        | C::EndDraft(_)
         | C::Scrap(_) => Vec::new(),
         // Old versions must survive a stolen credential.
         C::SetPolicy(_) | C::ClearPolicy(_) => vec![Unrestricted],
@@ -238,6 +287,8 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::Repair(_)
         | C::ReportTrees(_)
         | C::SettleTrees(_)
+        | C::WatchFiles(_)
+        | C::SettleAbandoned(_)
         | C::AdvanceTime(_)
         | C::BeginHeal(_)
         | C::FinishHeal(_)
@@ -281,6 +332,8 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
             ];
             [first, inside(target.dir, Change)].concat()
         }
+        // No current name changes, so the mode of the directory does not matter.
+        CdcOperation::SetAside { place, .. } => vec![Directory(place.dir, Write)],
     }
 }
 

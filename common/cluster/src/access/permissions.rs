@@ -8,20 +8,21 @@ use std::time::Duration;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
-    AccessProblem, CallError, CallResult, ClientIdentity, DEPTH_MAX, DirectoryUse, InodeId,
+    AccessDenial, AccessProblem, AccessRight, ClientIdentity, DEPTH_MAX, DirectoryUse, InodeId,
     InodeKind, Ownership, Refusal,
 };
 
-use super::AccessWatch;
-use super::watch::{STALE, denied, unknown};
-use crate::Deadline;
+use super::check::{STALE, is_below};
+use super::{AccessStop, InodeUse};
 use crate::parents::ParentView;
 
-/// The checks for one request. Each refuses with `Denied`.
+/// The checks for one request, with what is known so far. Each refuses with `Denied`.
 pub(super) struct PermissionCheck<'a> {
-    pub watch: &'a AccessWatch,
+    pub parents: &'a ParentView,
+    pub answers: &'a [(ShardQuery, Result<ShardReply, Refusal>)],
     pub identity: &'a ClientIdentity,
-    pub deadline: Deadline,
+    /// When the request arrived.
+    pub began: Duration,
 }
 
 /// A directory that refuses a request, and its owner. Or the query that has to come first.
@@ -39,8 +40,12 @@ fn closed_if(
 }
 
 impl PermissionCheck<'_> {
-    /// The identity may search all directories above `dir`, up to one of its roots.
-    pub async fn reach(&self, dir: InodeId, is_root: impl Fn(InodeId) -> bool) -> CallResult<()> {
+    /// The identity has a right in `dir`, and may search all directories above it, up to its root.
+    pub fn enter(&self, dir: InodeId, right: AccessRight) -> Result<(), AccessStop> {
+        let is_root = |at| self.identity.grants(at, right);
+        if !is_below(self.parents, dir, self.began.saturating_sub(STALE), is_root)? {
+            return Err(self.denied(AccessProblem::Outside, Some(dir)));
+        }
         let refuses = |above: &Ownership| !above.permits(self.identity, DirectoryUse::Search);
         let find = |view: &ParentView, since| {
             let mut at = dir;
@@ -58,151 +63,188 @@ impl PermissionCheck<'_> {
             }
             Ok(Some((at, 0))) // it has just left the root
         };
-        self.refuse(self.find_closed(find).await?)
+        self.refuse(self.find_closed(find)?)
     }
 
     /// The mode of a directory permits this.
-    pub async fn use_directory(&self, dir: InodeId, used: DirectoryUse) -> CallResult<()> {
+    pub fn use_directory(&self, dir: InodeId, used: DirectoryUse) -> Result<(), AccessStop> {
         let refuses = |own: &Ownership| !own.permits(self.identity, used);
         let find = |view: &_, since| closed_if(view, (dir, since), refuses);
-        self.refuse(self.find_closed(find).await?)
+        self.refuse(self.find_closed(find)?)
     }
 
     /// Files may belong to this user.
-    pub fn own(&self, uid: u32) -> CallResult<()> {
+    pub fn own(&self, uid: u32) -> Result<(), AccessStop> {
         if self.identity.may_own(uid) {
             return Ok(());
         }
-        Err(denied(self.identity, AccessProblem::User(uid), None))
+        Err(self.denied(AccessProblem::User(uid), None))
     }
 
     /// A new file may have this group and mode.
-    pub fn create_with(&self, new: Ownership) -> CallResult<()> {
+    pub fn create_with(&self, new: Ownership) -> Result<(), AccessStop> {
         self.forbid_if(Ownership::sets_group(new.mode) && !self.identity.gids.contains(&new.gid))
     }
 
     /// A file may get this mode.
-    pub fn change_mode(&self, mode: u32) -> CallResult<()> {
+    pub fn change_mode(&self, mode: u32) -> Result<(), AccessStop> {
         self.forbid_if(Ownership::sets_group(mode))
     }
 
     /// An inode may get this group. A directory may also keep a foreign one.
-    pub async fn change_group(&self, inode: InodeId, gid: u32) -> CallResult<()> {
+    pub fn change_group(&self, inode: InodeId, gid: u32) -> Result<(), AccessStop> {
         if !self.identity.obeys_modes() || self.identity.gids.contains(&gid) {
             return Ok(());
         }
         self.forbid_if(!inode.is_directory())?;
-        let current = self.ownership(inode).await?;
+        let current = self.ownership(inode)?;
         self.forbid_if(current.is_some_and(|current| current.gid != gid))
     }
 
     /// A new file may take a name. Or it is the next version of a file that the identity may write:
     /// that needs no permission to change the directory.
-    pub async fn place(&self, entry: &EntryName, new: Ownership) -> CallResult<()> {
-        let as_new_file = async {
+    pub fn place(&self, entry: &EntryName, new: Ownership) -> Result<(), AccessStop> {
+        let as_new_file = || {
             self.own(new.uid)?;
-            self.use_directory(entry.dir, DirectoryUse::Change).await?;
-            self.displace(entry).await
+            self.use_directory(entry.dir, DirectoryUse::Change)?;
+            self.displace(entry)
         };
-        match as_new_file.await {
-            Err(denial @ CallError::Refused(Refusal::Denied(_))) => match self.lookup(entry).await?
-            {
-                Some(old) if old.kind() == InodeKind::File => self.rewrite(old, new).await,
+        match as_new_file() {
+            Err(denial @ AccessStop::Refuse(Refusal::Denied(_))) => match self.lookup(entry)? {
+                Some(old) if old.kind() == InodeKind::File => self.rewrite(old, new),
                 Some(_) | None => Err(denial),
             },
             answer => answer,
         }
     }
 
-    /// A file may get new content and ownership.
-    pub async fn rewrite(&self, file: InodeId, new: Ownership) -> CallResult<()> {
+    /// A draft for a file may have this ownership: that of the identity, or that of the file.
+    pub fn draft(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
+        self.own(new.uid).or_else(|_| self.rewrite(file, new))
+    }
+
+    /// The owner and mode of an inode permit this use.
+    ///
+    /// New content keeps the mode. So a program with set-id bits accepts it only from an identity
+    /// that could have created the program.
+    pub fn use_inode(&self, inode: Ownership, used: InodeUse) -> Result<(), AccessStop> {
+        let reads = !self.identity.obeys_modes() || inode.is_readable_by(self.identity);
+        let writes = inode.is_rewritable_by(self.identity, inode);
+        let is_open_to_others = match used {
+            InodeUse::Attributes => true,
+            InodeUse::Content => reads,
+            InodeUse::Lock => reads || writes,
+            InodeUse::Write => {
+                self.create_with(inode)?;
+                writes
+            }
+            InodeUse::Change => false,
+        };
+        if is_open_to_others {
+            return Ok(());
+        }
+        self.own(inode.uid)
+    }
+
+    /// A file may get a next version with this ownership.
+    fn rewrite(&self, file: InodeId, new: Ownership) -> Result<(), AccessStop> {
         if self.identity.uids.is_empty() {
             return Ok(());
         }
-        let old = self.ownership(file).await?.ok_or(Refusal::NotFound)?;
+        let old = self.ownership(file)?.ok_or(Refusal::NotFound)?;
         let refuses = !old.is_rewritable_by(self.identity, new);
         self.refuse(refuses.then_some((file, old.uid)))
     }
 
     /// The sticky bit does not protect a name.
-    pub async fn displace(&self, entry: &EntryName) -> CallResult<()> {
-        if self.is_sticky(entry.dir).await?
-            && let Some(inode) = self.lookup(entry).await?
+    pub fn displace(&self, entry: &EntryName) -> Result<(), AccessStop> {
+        if self.is_sticky(entry.dir)?
+            && let Some(inode) = self.lookup(entry)?
         {
-            self.own_inode(inode).await?;
+            self.own_inode(inode)?;
         }
         Ok(())
     }
 
     /// The sticky bit of a directory does not protect an old version.
-    pub async fn restore(&self, dir: InodeId, inode: InodeId) -> CallResult<()> {
-        if self.is_sticky(dir).await? {
-            self.own_inode(inode).await?;
+    pub fn restore(&self, dir: InodeId, inode: InodeId) -> Result<(), AccessStop> {
+        if self.is_sticky(dir)? {
+            self.own_inode(inode)?;
         }
         Ok(())
     }
 
-    async fn is_sticky(&self, dir: InodeId) -> CallResult<bool> {
+    fn is_sticky(&self, dir: InodeId) -> Result<bool, AccessStop> {
         let is_sticky = |own: &Ownership| own.is_sticky_for(self.identity);
         let find = |view: &_, since| closed_if(view, (dir, since), is_sticky);
-        Ok(self.find_closed(find).await?.is_some())
+        Ok(self.find_closed(find)?.is_some())
     }
 
-    async fn own_inode(&self, inode: InodeId) -> CallResult<()> {
-        let owner = self.ownership(inode).await?.map(|found| found.uid);
+    fn own_inode(&self, inode: InodeId) -> Result<(), AccessStop> {
+        let owner = self.ownership(inode)?.map(|found| found.uid);
         let other = owner.filter(|uid| !self.identity.may_own(*uid));
         self.refuse(other.map(|uid| (inode, uid)))
     }
 
     /// Looks for a directory whose mode refuses a request. Only current knowledge refuses, because
     /// programs use a directory right after `chmod`.
-    async fn find_closed(
+    fn find_closed(
         &self,
         find: impl Fn(&ParentView, Duration) -> ClosedDirectory,
-    ) -> CallResult<Option<(InodeId, u32)>> {
+    ) -> Result<Option<(InodeId, u32)>, AccessStop> {
         if !self.identity.obeys_modes() {
             return Ok(None);
         }
-        match self.watch.learn(&find, STALE, self.deadline).await {
-            Ok(Some(_)) => self.watch.learn(&find, Duration::ZERO, self.deadline).await,
-            other => other,
+        if find(self.parents, self.began.saturating_sub(STALE))?.is_none() {
+            return Ok(None);
         }
-        .map_err(unknown)
+        Ok(find(self.parents, self.began)?)
     }
 
-    async fn lookup(&self, entry: &EntryName) -> CallResult<Option<InodeId>> {
+    pub fn lookup(&self, entry: &EntryName) -> Result<Option<InodeId>, AccessStop> {
         let EntryName { dir, name } = entry.clone();
-        Ok(match self.ask(ShardQuery::Lookup { dir, name }).await? {
+        Ok(match self.answer(ShardQuery::Lookup { dir, name })? {
             Some(ShardReply::Dentry(dentry)) => Some(dentry.inode),
             Some(_) | None => None,
         })
     }
 
-    async fn ownership(&self, inode: InodeId) -> CallResult<Option<Ownership>> {
-        Ok(match self.ask(ShardQuery::Stat { inode }).await? {
-            Some(ShardReply::Attributes(attributes)) => Some(Ownership::from(&attributes)),
+    fn ownership(&self, inode: InodeId) -> Result<Option<Ownership>, AccessStop> {
+        Ok(match self.answer(ShardQuery::Stat { inode })? {
+            Some(ShardReply::Attributes(attributes)) => Some(Ownership::from(attributes)),
             Some(_) | None => None,
         })
     }
 
     /// Returns `None` if the name or inode does not exist.
-    async fn ask(&self, query: ShardQuery) -> CallResult<Option<ShardReply>> {
-        match self.watch.ask(&query, self.deadline).await? {
-            Err(Refusal::Locked) => Err(Refusal::Locked.into()), // the client tries again
-            answer => Ok(answer.ok()),
+    pub fn answer(&self, query: ShardQuery) -> Result<Option<&ShardReply>, AccessStop> {
+        match self.answers.iter().find(|(asked, _)| *asked == query) {
+            None => Err(query.into()),
+            Some((_, Err(Refusal::Locked))) => Err(Refusal::Locked.into()), // the client retries
+            Some((_, answer)) => Ok(answer.as_ref().ok()),
         }
     }
 
+    /// The refusal of the request.
+    pub fn denied(&self, problem: AccessProblem, inode: Option<InodeId>) -> AccessStop {
+        let denial = AccessDenial {
+            identity: self.identity.name.clone(),
+            problem,
+            inode,
+        };
+        Refusal::Denied(Box::new(denial)).into()
+    }
+
     /// Refuses because of an inode of another user.
-    fn refuse(&self, closed: Option<(InodeId, u32)>) -> CallResult<()> {
+    fn refuse(&self, closed: Option<(InodeId, u32)>) -> Result<(), AccessStop> {
         closed.map_or(Ok(()), |(inode, uid)| {
-            Err(denied(self.identity, AccessProblem::User(uid), Some(inode)))
+            Err(self.denied(AccessProblem::User(uid), Some(inode)))
         })
     }
 
-    fn forbid_if(&self, holds: bool) -> CallResult<()> {
+    fn forbid_if(&self, holds: bool) -> Result<(), AccessStop> {
         if holds && self.identity.obeys_modes() {
-            return Err(denied(self.identity, AccessProblem::Request, None));
+            return Err(self.denied(AccessProblem::Request, None));
         }
         Ok(())
     }

@@ -7,7 +7,7 @@ use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply};
 use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, ShardId};
 use proptest::prelude::*;
 
-use super::watch::is_below;
+use super::check::is_below;
 use crate::parents::ParentView;
 
 const DIRS: u64 = 8;
@@ -50,6 +50,7 @@ fn answer(tree: &TrueTree, inode: InodeId) -> ShardReply {
             ctime: time,
             atime: time,
             created: time,
+            version: inode,
         },
         parent: tree.get(&inode).copied().unwrap_or(inode),
         policies: Vec::new(),

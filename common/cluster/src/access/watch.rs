@@ -1,32 +1,25 @@
-//! Finds out whether a directory is below a root of an identity.
+//! Asks shards for what an [`AccessCheck`] lacks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{ShardQuery, ShardReply, SnapshotKey};
+use eggs_proto::shard::{FilePlace, HeldInode, ShardQuery, ShardReply};
 use eggs_proto::{
-    AccessDenial, AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, DEPTH_MAX,
-    FeatureLevel, InodeId, Policy, PolicyKind, Refusal, Time,
+    CallError, CallResult, ClientIdentity, Cookie, DEPTH_MAX, FeatureLevel, InodeId, Policy,
+    PolicyKind,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::permissions::PermissionCheck;
-use super::{AccessNeed, AuditLog};
-use crate::parents::ParentView;
-use crate::{ClusterClient, Deadline, ExpiringMap, GroupError};
+use super::check::is_below;
+use super::{AccessCheck, AccessNeed, AccessStop, AccessView, AuditLog};
+use crate::{ClusterClient, Deadline, GroupError};
 
-/// Older knowledge does not count. A directory that leaves the roots of an identity is inaccessible
-/// after this time.
-pub(super) const STALE: Duration = Duration::from_secs(5);
 /// A directory that moves below an audited one is audited after this time.
 const AUDIT_STALE: Duration = Duration::from_secs(1);
 /// A change waits so long for the shards that know whether it is audited.
 const AUDIT_PATIENCE: Duration = Duration::from_millis(500);
-/// Old versions of a name to look at.
-const VERSIONS_MAX: u32 = 64;
 
 /// Knows the parents of directories, and checks the requests of restricted clients. Clones share
 /// their knowledge.
@@ -35,36 +28,10 @@ const VERSIONS_MAX: u32 = 64;
 #[derive(Clone)]
 pub struct AccessWatch {
     cluster: ClusterClient,
-    parents: Arc<Mutex<ParentView>>,
-    /// Files that a directory holds.
-    held: Arc<ExpiringMap<(InodeId, InodeId), AccessRight>>,
+    view: Arc<Mutex<AccessView>>,
     began: Instant,
     /// The audit log of the process.
     pub audit: Arc<AuditLog>,
-}
-
-/// Returns whether a directory is one of some roots, or below one. `is_root` tells the roots.
-/// Returns a query if the view has to know more.
-pub(super) fn is_below(
-    view: &ParentView,
-    dir: InodeId,
-    since: Duration,
-    is_root: impl Fn(InodeId) -> bool,
-) -> Result<bool, ShardQuery> {
-    let mut at = dir;
-    for _ in 0..DEPTH_MAX {
-        if is_root(at) {
-            return Ok(true);
-        }
-        if at == InodeId::ROOT {
-            return Ok(false);
-        }
-        match view.parent(at, since)? {
-            Some(parent) => at = parent,
-            None => return Ok(false),
-        }
-    }
-    Ok(false)
 }
 
 impl AccessWatch {
@@ -72,47 +39,35 @@ impl AccessWatch {
     pub fn new(cluster: ClusterClient) -> Self {
         Self {
             cluster,
-            parents: Arc::default(),
-            held: Arc::default(),
+            view: Arc::default(),
             began: Instant::now(),
             audit: Arc::default(),
         }
     }
 
-    /// Checks one right. The caller must replace [`AccessNeed::Inode`] by the directory of the
-    /// inode, because only its shard knows that.
+    /// Checks the needs of a request. `find` reads what this shard knows about an inode.
     pub async fn check(
         &self,
         identity: &ClientIdentity,
-        need: AccessNeed,
+        (needs, place): (Vec<AccessNeed>, Option<&FilePlace>),
+        find: impl Fn(InodeId, Option<Cookie>) -> CallResult<Option<HeldInode>>,
         deadline: Deadline,
     ) -> CallResult<()> {
-        let modes = PermissionCheck {
-            watch: self,
-            identity,
-            deadline,
-        };
-        let outside = |inode| Err(denied(identity, AccessProblem::Outside, Some(inode)));
-        match need {
-            AccessNeed::Directory(dir, right) => {
-                let is_root = |at| identity.grants(at, right);
-                let is_below = self.is_below(dir, is_root, STALE, deadline).await;
-                if !is_below.map_err(unknown)? {
-                    return outside(dir);
-                }
-                modes.reach(dir, is_root).await
-            }
-            AccessNeed::Mode(dir, used) => modes.use_directory(dir, used).await,
-            AccessNeed::Owner(uid) => modes.own(uid),
-            AccessNeed::NewMode(new) => modes.create_with(new),
-            AccessNeed::FileMode(mode) => modes.change_mode(mode),
-            AccessNeed::Group(inode, gid) => modes.change_group(inode, gid).await,
-            AccessNeed::Place(entry, new) => modes.place(&entry, new).await,
-            AccessNeed::Rewrite(file, new) => modes.rewrite(file, new).await,
-            AccessNeed::Displace(entry) => modes.displace(&entry).await,
-            AccessNeed::Restore(dir, inode) => modes.restore(dir, inode).await,
-            AccessNeed::Inode(inode, ..) => outside(inode),
-            AccessNeed::Unrestricted => Err(denied(identity, AccessProblem::Request, None)),
+        let mut check = AccessCheck::new(identity, needs, place, self.now());
+        loop {
+            let held = match check.inode() {
+                Some((inode, cookie)) => find(inode, cookie)?,
+                None => None,
+            };
+            let query = match check.next(&mut self.view.lock(), held) {
+                Ok(()) => return Ok(()),
+                Err(AccessStop::Refuse(refusal)) => return Err(refusal.into()),
+                Err(AccessStop::Ask(query)) => query,
+            };
+            let now = self.now(); // before the question, because the answer may be as old
+            let answer = self.cluster.ask_shard(&query, deadline).await;
+            let answer = answer.map_err(unknown)?;
+            check.note(&mut self.view.lock(), (query, answer), now);
         }
     }
 
@@ -128,88 +83,19 @@ impl AccessWatch {
             self.cluster
                 .with_settings(|settings| settings.audited.contains(&at))
         };
-        let below = self.is_below(dir, is_root, AUDIT_STALE, Deadline::after(AUDIT_PATIENCE));
-        below.await.unwrap_or(true)
-    }
-
-    /// Returns true if a directory is one of some roots, or below one.
-    async fn is_below(
-        &self,
-        dir: InodeId,
-        is_root: impl Fn(InodeId) -> bool,
-        stale: Duration,
-        deadline: Deadline,
-    ) -> Result<bool, GroupError> {
-        let judge = |view: &_, since| is_below(view, dir, since, &is_root);
-        self.learn(judge, stale, deadline).await
-    }
-
-    /// Asks shards until `judge` knows enough. It uses no knowledge that is older than `stale`.
-    pub(super) async fn learn<T>(
-        &self,
-        judge: impl Fn(&ParentView, Duration) -> Result<T, ShardQuery>,
-        stale: Duration,
-        deadline: Deadline,
-    ) -> Result<T, GroupError> {
-        let since = self.now().saturating_sub(stale);
+        let deadline = Deadline::after(AUDIT_PATIENCE);
+        let since = self.now().saturating_sub(AUDIT_STALE);
         loop {
-            let judged = judge(&self.parents.lock(), since);
-            let query = match judged {
-                Ok(verdict) => return Ok(verdict),
+            let query = match is_below(&self.view.lock().parents, dir, since, is_root) {
+                Ok(verdict) => return verdict,
                 Err(query) => query,
             };
-            let now = self.now(); // before the question, because the answer may be as old
-            let answer = self.cluster.ask_shard(&query, deadline).await?;
-            self.parents.lock().note(&query, &answer, now);
-        }
-    }
-
-    /// Returns true if a name stands for a file. To read a file, an old version of the name is
-    /// enough: the file may have other names elsewhere by now.
-    pub async fn holds(
-        &self,
-        place: &EntryName,
-        (file, right): (InodeId, AccessRight),
-        deadline: Deadline,
-    ) -> CallResult<bool> {
-        let (dir, name) = (place.dir, place.name.clone());
-        if self.held.get((dir, file)).is_some_and(|held| held >= right) {
-            return Ok(true);
-        }
-        let after = SnapshotKey {
-            hash: name.hash_in(dir),
-            name: name.clone(),
-            created: Time(0),
-        };
-        let lookup = ShardQuery::Lookup { dir, name };
-        let is_current = match self.ask(&lookup, deadline).await? {
-            Ok(ShardReply::Dentry(dentry)) => dentry.inode == file,
-            Err(Refusal::Locked) => return Err(Refusal::Locked.into()), // the client tries again
-            Ok(_) | Err(_) => false,
-        };
-        let mut holds = is_current;
-        if !is_current && right == AccessRight::Read {
-            let versions = ShardQuery::Snapshots {
-                dir,
-                after: Some(after),
-                limit: VERSIONS_MAX,
+            let now = self.now();
+            let Ok(answer) = self.cluster.ask_shard(&query, deadline).await else {
+                return true;
             };
-            if let Ok(ShardReply::Snapshots { snapshots, .. }) =
-                self.ask(&versions, deadline).await?
-            {
-                let mut of_name = snapshots.iter().filter(|old| old.key.name == place.name);
-                holds = of_name.any(|old| old.owned && old.inode == file);
-            }
+            self.view.lock().parents.note(&query, &answer, now);
         }
-        if holds {
-            let right = if is_current {
-                AccessRight::Write
-            } else {
-                AccessRight::Read
-            };
-            self.held.insert((dir, file), right, STALE);
-        }
-        Ok(holds)
     }
 
     /// The policies that a directory inherits from the ones above it, `dir` included.
@@ -227,7 +113,8 @@ impl AccessWatch {
             } else {
                 ShardQuery::DirectoryAtLevel { dir, level }
             };
-            let Ok(ShardReply::Directory(info)) = self.ask(&query, deadline).await? else {
+            let answer = self.cluster.ask_shard(&query, deadline).await;
+            let Ok(ShardReply::Directory(info)) = answer.map_err(unknown)? else {
                 break;
             };
             for policy in info.policies {
@@ -241,36 +128,12 @@ impl AccessWatch {
         Ok(found)
     }
 
-    pub(super) async fn ask(
-        &self,
-        query: &ShardQuery,
-        deadline: Deadline,
-    ) -> CallResult<Result<ShardReply, Refusal>> {
-        let answer = self.cluster.ask_shard(query, deadline).await;
-        answer.map_err(unknown)
-    }
-
     fn now(&self) -> Duration {
         self.began.elapsed()
     }
 }
 
-/// The refusal of a request.
-pub(crate) fn denied(
-    identity: &ClientIdentity,
-    problem: AccessProblem,
-    inode: Option<InodeId>,
-) -> CallError {
-    let identity = identity.name.clone();
-    let denial = AccessDenial {
-        identity,
-        problem,
-        inode,
-    };
-    CallError::Refused(Refusal::Denied(Box::new(denial)))
-}
-
 /// Another shard does not answer. The client may try again.
-pub(super) fn unknown(error: GroupError) -> CallError {
+fn unknown(error: GroupError) -> CallError {
     CallError::Unavailable(format!("cannot check the rights of the client: {error}"))
 }

@@ -76,7 +76,7 @@ impl QuotaDemand {
                     replace: Replace::Never,
                 })
             }
-            CdcOperation::RemoveDirectory { .. } => None,
+            CdcOperation::RemoveDirectory { .. } | CdcOperation::SetAside { .. } => None,
         }
     }
 }

@@ -107,6 +107,7 @@ fn attributes(inode: InodeId) -> Attributes {
         ctime: time,
         atime: time,
         created: time,
+        version: inode,
     }
 }
 

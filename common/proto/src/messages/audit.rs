@@ -88,11 +88,13 @@ pub enum FindingCode {
     CarriedAttributes,
     /// The list of files that share an extent is wrong, or they have different blocks.
     SharedExtent,
+    /// The list of the drafts of a directory or file is wrong.
+    DraftIndex,
 }
 
 impl FindingCode {
     /// All codes.
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 38] = [
         Self::InodeOnWrongShard,
         Self::NameWithoutDirectory,
         Self::NameMisplaced,
@@ -130,6 +132,7 @@ impl FindingCode {
         Self::TreeReport,
         Self::CarriedAttributes,
         Self::SharedExtent,
+        Self::DraftIndex,
     ];
 
     /// Its stable name, and its effect.
@@ -173,6 +176,10 @@ impl FindingCode {
             Self::SharedExtent => (
                 "shared-extent",
                 "deleting one file may destroy a part of another",
+            ),
+            Self::DraftIndex => (
+                "draft-index",
+                "other hosts may see a closed file late, or rmdir may be refused",
             ),
             Self::XattrWithoutInode => ("xattr-without-inode", "space that is never freed"),
             Self::XattrsTooLarge => ("xattrs-too-large", "listing them may fail"),

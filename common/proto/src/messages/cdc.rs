@@ -91,6 +91,15 @@ pub enum CdcOperation {
         /// The new name, which must be free.
         target: EntryName,
     },
+    /// Makes an abandoned draft an old version in a directory of another shard. If the directory is
+    /// gone, the draft expires. Fine if the draft has ended already. → `Done`
+    SetAside {
+        /// The draft.
+        file: InodeId,
+        /// The name that it waits for. Refused with `Changed` if it has another one, or an owner
+        /// that is in time.
+        place: EntryName,
+    },
 }
 
 /// Answers of the CDC.

@@ -104,3 +104,14 @@ pub struct TreeReport {
     /// The totals below the child. For a file, its own size.
     pub totals: TreeTotals,
 }
+
+/// A directory and a file in it that is on another shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileWatch {
+    /// The directory.
+    pub dir: InodeId,
+    /// The file.
+    pub file: InodeId,
+    /// Log time of the pending work that this is about.
+    pub version: Time,
+}

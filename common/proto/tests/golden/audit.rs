@@ -63,6 +63,7 @@ fn finding_codes() {
         34 tree-report
         35 carried-attributes
         36 shared-extent
+        37 draft-index
     "#]]
     .assert_eq(&text);
 }

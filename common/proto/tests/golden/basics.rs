@@ -66,7 +66,7 @@ fn files_and_policies() {
             Policy::Stripe(StripePolicy { stripe_bytes: 1 }),
             Policy::Inline(InlinePolicy { inline_bytes_max: 1 }),
             Policy::Age(eggs_proto::AgePolicy { hdd_after_ms: Some(1) }),
-            Policy::Edit(eggs_proto::EditPolicy { allowed: true }),
+            Policy::Edit(eggs_proto::EditPolicy::On),
         ],
         expect![[r#"
             Snapshot 00010100
@@ -75,7 +75,7 @@ fn files_and_policies() {
             Stripe 0301
             Inline 0401
             Age 050101
-            Edit 0601
+            Edit 0602
         "#]]
     );
     pin!(

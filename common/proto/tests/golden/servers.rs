@@ -49,13 +49,14 @@ fn cdc() {
         "#]]
     );
     pin!(
-        CdcOperation[MakeDirectory, RemoveDirectory, Rename, UndeleteDirectory, Link],
+        CdcOperation[MakeDirectory, RemoveDirectory, Rename, UndeleteDirectory, Link, SetAside],
         [
             CdcOperation::MakeDirectory { entry: entry(), attributes: NEW },
             CdcOperation::RemoveDirectory { entry: entry() },
             CdcOperation::Rename { source: entry(), target: entry(), replace: Replace::Never },
             CdcOperation::UndeleteDirectory { entry: entry(), key: snapshot_key(), inode: DIR },
             CdcOperation::Link { file: FILE, source: entry(), target: entry() },
+            CdcOperation::SetAside { file: FILE, place: entry() },
         ],
         expect![[r#"
             MakeDirectory 008184808080808004016ea4030c0d011b00
@@ -63,6 +64,7 @@ fn cdc() {
             Rename 028184808080808004016e8184808080808004016e00
             UndeleteDirectory 038184808080808004016e1b016e1c8184808080808004
             Link 0481868080808080088184808080808004016e8184808080808004016e
+            SetAside 0581868080808080088184808080808004016e
         "#]]
     );
     let audit = CdcAuditPage {

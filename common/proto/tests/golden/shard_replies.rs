@@ -3,17 +3,19 @@
 use eggs_proto::audit::{AuditPage, ReportedTree, TreeAuditPage, TreeCursor};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    DirectoryInfo, DirectoryOutcome, FilePlace, GarbageBlock, HoldRequest, JobProgress,
+    CommittedFile, DirectoryInfo, DirectoryOutcome, FilePlace, GarbageBlock, JobProgress,
     LeaseRequest, ListEntry, LockPurpose, LockedDentry, NewDentry, NewTransient, PlacedBlock,
-    ReleaseAction, RemoveDirectory, Replace, ShardCall, ShardChange, ShardQuery, ShardReply,
-    ShardRequest, SharedExtents, Snapshot, StartedFile, TransientInfo, Usage,
+    RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace, ShardCall, ShardChange,
+    ShardQuery, ShardReply, ShardRequest, SharedExtents, Snapshot, StartedFile, TransientInfo,
+    Usage,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::*;
 use expect_test::expect;
 
 use crate::values::{
-    ATTRIBUTES, COOKIE, DENTRY, DIR, FACTS, FILE, ID, TAG, extent, name, snapshot_key, xattr_name,
+    ATTRIBUTES, COOKIE, DENTRY, DIR, FACTS, FILE, ID, LOCK, TAG, extent, name, snapshot_key,
+    xattr_name,
 };
 use crate::{bytes_of, hex};
 
@@ -40,6 +42,10 @@ fn shard_replies() {
         deadline: Time(1),
         size: 2,
         note: "x".into(),
+        draft: Some(EntryName {
+            dir: DIR,
+            name: name.clone(),
+        }),
     };
     let garbage = GarbageBlock {
         facts: FACTS,
@@ -72,6 +78,7 @@ fn shard_replies() {
             Done, Dentry, Attributes, Listing, Target, Extents, Directory, Snapshots, Transients,
             Inodes, Garbage, Usage, Transient, Placed, Linked, Progress, DentryLocked, Walked,
             Started, Reserved, Xattr, Xattrs, Audit, Tree, TreesTaken, TreeAudit, Shared, Leased,
+            Committed, LockConflict, Recall, Watched,
         ],
         [
             ShardReply::Done,
@@ -79,7 +86,7 @@ fn shard_replies() {
             ShardReply::Attributes(ATTRIBUTES),
             ShardReply::Listing { entries: vec![entry], more },
             ShardReply::Target(vec![1]),
-            ShardReply::Extents { extents: vec![extent()], more },
+            ShardReply::Extents { extents: vec![extent()], more, content: ATTRIBUTES.content() },
             ShardReply::Directory(info),
             ShardReply::Snapshots { snapshots: vec![snapshot], more },
             ShardReply::Transients { transients: vec![transient], more, now: Time(1) },
@@ -110,17 +117,21 @@ fn shard_replies() {
             }),
             ShardReply::Shared(SharedExtents { end: 1 }),
             ShardReply::Leased(None),
+            ShardReply::Committed(CommittedFile { attributes: ATTRIBUTES, away: Some(FILE) }),
+            ShardReply::LockConflict(Some(LOCK)),
+            ShardReply::Recall(Some(RecallId(1))),
+            ShardReply::Watched(Vec::new()),
         ],
         expect![[r#"
             Done 00
             Dentry 0181868080808080081a00
-            Attributes 0281868080808080081112021314152c2e3032
+            Attributes 0281868080808080081112021314152c2e30328186808080808008
             Listing 030101016e81868080808080081a0001
             Target 040101
-            Extents 05011d1e02000101018020010a090b0101
-            Directory 0681868080808080081112021314152c2e30328184808080808004000101
+            Extents 05011d1e02000101018020010a090b0101818680808080800811
+            Directory 0681868080808080081112021314152c2e303281868080808080088184808080808004000101
             Snapshots 07011b016e1c01818680808080800801000001
-            Transients 08018186808080808008010201780101
+            Transients 0801818680808080800801020178018184808080808004016e0101
             Inodes 0901818680808080800801
             Garbage 0a01090a80200b010001
             Usage 0b0102030405060710
@@ -140,6 +151,10 @@ fn shard_replies() {
             TreeAudit 19018184808080808004808080808080800400000000000000000001008184808080808004
             Shared 1a01
             Leased 1b00
+            Committed 1c81868080808080081112021314152c2e30328186808080808008018186808080808008
+            LockConflict 1d0101020301
+            Recall 1e0101
+            Watched 1f00
         "#]]
     );
 }
@@ -148,7 +163,7 @@ fn shard_replies() {
 fn parts_of_shard_messages() {
     pin!(
         ShardRequest[
-            Query, Change, QueryAny, ChangeFor, Lease, HoldName, QueryPlaced, ChangePlaced,
+            Query, Change, QueryAny, ChangeFor, Lease, AwaitRecall, QueryPlaced, ChangePlaced,
         ],
         [
             ShardRequest::Query(ShardQuery::Usage),
@@ -160,13 +175,7 @@ fn parts_of_shard_messages() {
                 change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }),
             },
             ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9 }),
-            ShardRequest::HoldName(HoldRequest {
-                client: 8,
-                dir: DIR,
-                name: name(),
-                id: 7,
-                ms: 9,
-            }),
+            ShardRequest::AwaitRecall(RecallRequest { owner: 8, answered: Some(RecallId(7)) }),
             ShardRequest::QueryPlaced {
                 place: FilePlace::Name(EntryName { dir: DIR, name: name() }),
                 query: ShardQuery::Usage,
@@ -183,7 +192,7 @@ fn parts_of_shard_messages() {
             QueryAny 020c
             ChangeFor 03080607158184808080808004
             Lease 0408818480808080800409
-            HoldName 05088184808080808004016e0709
+            AwaitRecall 05080107
             QueryPlaced 06008184808080808004016e0c
             ChangePlaced 0701040607158184808080808004
         "#]]
@@ -198,20 +207,22 @@ fn parts_of_shard_messages() {
         "#]]
     );
     pin!(
-        LockPurpose[Source, Target, Link],
+        LockPurpose[Source, Target, Link, SetAside],
         [
             LockPurpose::Source { expected: Some(FILE) },
             LockPurpose::Target { replace: Replace::Files, kind: InodeKind::Symlink },
             LockPurpose::Link { expected: Some(FILE) },
+            LockPurpose::SetAside,
         ],
         expect![[r#"
             Source 00018186808080808008
             Target 010102
             Link 02018186808080808008
+            SetAside 03
         "#]]
     );
     pin!(
-        ReleaseAction[Keep, Set, RemoveMoved, RemoveDeleted, SetLink, KeepLinked],
+        ReleaseAction[Keep, Set, RemoveMoved, RemoveDeleted, SetLink, KeepLinked, SetAside],
         [
             ReleaseAction::Keep,
             ReleaseAction::Set { inode: FILE },
@@ -219,6 +230,7 @@ fn parts_of_shard_messages() {
             ReleaseAction::RemoveDeleted,
             ReleaseAction::SetLink { file: FILE },
             ReleaseAction::KeepLinked,
+            ReleaseAction::SetAside { file: FILE },
         ],
         expect![[r#"
             Keep 00
@@ -227,6 +239,7 @@ fn parts_of_shard_messages() {
             RemoveDeleted 03
             SetLink 048186808080808008
             KeepLinked 05
+            SetAside 068186808080808008
         "#]]
     );
     pin!(

@@ -4,25 +4,27 @@ use eggs_proto::audit::TreeCursor;
 use eggs_proto::audit::{AuditCursor, ShardRepair};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AbandonDirectory, AddExtent, AddHole, AddInline, AddName, AddReference, AdvanceTime,
-    AssignToHdd, BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot,
-    CreateDirectory, CreateFile, CreateSymlink, CreateTransient, CreateWithExtent,
-    DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome, DropReference,
-    ErasedBlock, ExtentProofs, FinishHeal, GarbageErased, HealTarget, KeepAlive, LastContent,
-    LinkDirectory, LockAction, LockDentry, LockHolder, LockKind, LockName, LockPurpose,
-    LockVersion, NewExtent, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
-    RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReportReferences,
-    ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory, ScrapForeign,
-    ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
-    SettleTrees, ShardChange, ShardQuery, ShareExtents, UndeleteFile, UnlinkFile,
+    AbandonDirectory, AbandonedStep, AddExtent, AddHole, AddInline, AddName, AddReference,
+    AdvanceTime, AssignToHdd, BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot,
+    CommitContent, ContentChange, CreateDirectory, CreateFile, CreateSymlink, CreateTransient,
+    CreateWithExtent, DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome,
+    DraftAccess, DraftFate, DraftTerms, DropReference, EndDraft, ErasedBlock, ExtentProofs,
+    FinishHeal, GarbageErased, HealTarget, KeepAlive, KeepOld, LastContent, LinkDirectory,
+    LockDentry, LockKind, LockPurpose, LockSpace, LockVersion, NewContent, NewExtent, Publish,
+    PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry, RemoveDirectory, RemoveXattr,
+    RenameDentry, RenewDraft, Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
+    ReserveName, RestoreDentry, ReviveDirectory, SaveDraft, ScrapForeign, ScrapTransient,
+    SetAttributes, SetLocks, SetPolicy, SetXattr, SettleAbandoned, SettleDirectory,
+    SettleReferences, SettleTrees, ShardChange, ShardQuery, ShareExtents, UndeleteFile, UnlinkFile,
+    WatchFiles,
 };
-use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
+use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::*;
 use expect_test::expect;
 
 use crate::values::{
-    BLOCK, CHANGE, COOKIE, DIR, FILE, LAYOUT, NEW, SERVICE, TAG, TRANSACTION, name, snapshot_key,
-    xattr_name,
+    ATTRIBUTES, BLOCK, CHANGE, COOKIE, DIR, FILE, LAYOUT, LOCK, NEW, SERVICE, TAG, TRANSACTION,
+    name, snapshot_key, xattr_name,
 };
 use crate::{bytes_of, hex};
 
@@ -37,14 +39,14 @@ fn shard_queries() {
         ShardQuery[
             Lookup, Stat, List, ReadLink, Extents, Directory, Snapshots, VisitTransients,
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
-            Audit, Tree, AuditTrees, DirectoryAtLevel,
+            Audit, Tree, AuditTrees, DirectoryAtLevel, TestLock,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
             ShardQuery::Stat { inode: FILE },
             ShardQuery::List { dir: DIR, after: Some(cursor), limit },
             ShardQuery::ReadLink { inode: FILE },
-            ShardQuery::Extents { file: FILE, offset: 2, limit, cookie: Some(COOKIE) },
+            ShardQuery::Extents { file: FILE, offset: 2, limit, cookie: Some(COOKIE), version: Some(FILE) },
             ShardQuery::Directory { dir: DIR },
             ShardQuery::Snapshots { dir: DIR, after: Some(snapshot_key()), limit },
             ShardQuery::VisitTransients { after: Some((Time(1), FILE)), limit },
@@ -60,13 +62,14 @@ fn shard_queries() {
             ShardQuery::Tree { dir: DIR },
             ShardQuery::AuditTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 },
             ShardQuery::DirectoryAtLevel { dir: DIR, level: eggs_proto::FeatureLevel(2) },
+            ShardQuery::TestLock { file: FILE, client: 1, wanted: LOCK },
         ],
         expect![[r#"
             Lookup 008184808080808004016e
             Stat 018186808080808008
             List 028184808080808004011b01016e01
             ReadLink 038186808080808008
-            Extents 04818680808080800802010104
+            Extents 04818680808080800802010104018186808080808008
             Directory 058184808080808004
             Snapshots 068184808080808004011b016e1c01
             VisitTransients 070101818680808080800801
@@ -82,6 +85,7 @@ fn shard_queries() {
             Tree 118184808080808004
             AuditTrees 1201018184808080808004818680808080800801
             DirectoryAtLevel 13818480808080800402
+            TestLock 1481868080808080080101020301
         "#]]
     );
 }
@@ -103,16 +107,14 @@ fn what_is_published_and_how() {
         "#]]
     );
     pin!(
-        PublishTarget[Name, Version, Content],
+        PublishTarget[Name, Version],
         [
             PublishTarget::Name { dir, name: name(), replace },
-            PublishTarget::Version { dir, name: name(), of },
-            PublishTarget::Content { dir, name: name(), of },
+            PublishTarget::Version { dir, name: name(), of, content: Some(ATTRIBUTES.content()) },
         ],
         expect![[r#"
             Name 008184808080808004016e00
-            Version 018184808080808004016e8186808080808008
-            Content 028184808080808004016e8186808080808008
+            Version 018184808080808004016e818680808080800801818680808080800811
         "#]]
     );
 }
@@ -179,7 +181,7 @@ fn shard_changes() {
             Reserve, ReserveName, SetXattr, RemoveXattr,
             Repair, ReportTrees, SettleTrees, AdvanceTime, BeginHeal, FinishHeal, ShareExtents,
             AddReference, DropReference, ReportReferences, SettleReferences, AssignToHdd,
-            LockName,
+            SetLocks, Commit, SaveDraft, RenewDraft, EndDraft, WatchFiles, SettleAbandoned,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -241,12 +243,17 @@ fn shard_changes() {
             ShardChange::RemoveXattr(RemoveXattr { inode: FILE, name: xattr_name() }),
             ShardChange::Repair(ShardRepair::File { file: FILE }),
             ShardChange::ReportTrees(ReportTrees { reports: vec![report] }),
-            ShardChange::SettleTrees(SettleTrees { reported: vec![(DIR, Time(1))] }),
+            ShardChange::SettleTrees(SettleTrees {
+                reported: vec![(DIR, Time(1))],
+                left: vec![FileWatch { dir, file, version: Time(2) }],
+                watched: vec![(Time(3), report)],
+            }),
             ShardChange::AdvanceTime(AdvanceTime),
             ShardChange::BeginHeal(BeginHeal { target: target.clone(), exclude: vec![SERVICE] }),
             ShardChange::FinishHeal(FinishHeal { scratch: DIR, cookie, target, proofs: vec![Some(TAG), None] }),
             ShardChange::ShareExtents(ShareExtents {
-                file, cookie, offset: 1, from: FILE, start: 2, end: 3,
+                file, cookie, offset: 1, from: FILE, version: FILE, from_cookie: Some(COOKIE),
+                start: 2, end: 3,
             }),
             ShardChange::AddReference(AddReference {
                 file: FILE, source: EntryName { dir: DIR, name: name() }, transaction,
@@ -255,10 +262,21 @@ fn shard_changes() {
             ShardChange::ReportReferences(ReportReferences { reports: vec![reference] }),
             ShardChange::SettleReferences(SettleReferences { reported: vec![reference] }),
             ShardChange::AssignToHdd(AssignToHdd { file: FILE, offset: 1 }),
-            ShardChange::LockName(LockName {
-                dir, name: eggs_proto::Name::new(*b"a").unwrap(),
-                holder: LockHolder { client: 1, serial: 2 },
-                action: LockAction::Take(LockKind::Exclusive),
+            ShardChange::SetLocks(SetLocks { file, client: 1, continues: true, locks: vec![LOCK] }),
+            ShardChange::Commit(CommitContent {
+                file, draft: Some(DraftAccess { cookie, at_deadline: DraftFate::SetAside }),
+                client: 2, change: ContentChange::Append(vec![3]), mtime: Some(FileTime(4)),
+            }),
+            ShardChange::SaveDraft(SaveDraft {
+                file, cookie, content: content(), attributes: NEW, ctime: None, terms: terms(),
+            }),
+            ShardChange::RenewDraft(RenewDraft { file, cookie, terms: terms() }),
+            ShardChange::EndDraft(EndDraft {
+                file, cookie, fate: DraftFate::Show, new_name: Some(place()),
+            }),
+            ShardChange::WatchFiles(WatchFiles { files: vec![(DIR, FILE)] }),
+            ShardChange::SettleAbandoned(SettleAbandoned {
+                file, place: place(), step: AbandonedStep::Adopt,
             }),
         ],
         expect![[r#"
@@ -303,30 +321,118 @@ fn shard_changes() {
             RemoveXattr 26818680808080800803752e78
             Repair 27018186808080808008
             ReportTrees 280181848080808080048186808080808008050102030400000000
-            SettleTrees 2901818480808080800401
+            SettleTrees 2901818480808080800401018184808080808004818680808080800802010381848080808080048186808080808008050102030400000000
             AdvanceTime 2a
             BeginHeal 2b81868080808080080102020301040109
             FinishHeal 2c818480808080800404818680808080800801020203010402010808080808080808080808080808080800
-            ShareExtents 2d8186808080808008040181868080808080080203
+            ShareExtents 2d818680808080800804018186808080808008818680808080800801040203
             AddReference 2e81868080808080088184808080808004016e05
             DropReference 2f818680808080800802
             ReportReferences 30018186808080808008020103
             SettleReferences 31018186808080808008020103
             AssignToHdd 32818680808080800801
-            LockName 338184808080808004016101020001
+            SetLocks 33818680808080800801010101020301
+            Commit 348186808080808008010401020001030108
+            SaveDraft 35818680808080800804818680808080800804000101a4030c0d011b00028184808080808004016e01818680808080800801
+            RenewDraft 36818680808080800804028184808080808004016e01818680808080800801
+            EndDraft 3781868080808080080400018184808080808004016e
+            WatchFiles 380181848080808080048186808080808008
+            SettleAbandoned 3981868080808080088184808080808004016e01
         "#]]
     );
 }
 
+fn place() -> EntryName {
+    EntryName {
+        dir: DIR,
+        name: name(),
+    }
+}
+
+fn content() -> NewContent {
+    NewContent {
+        file: FILE,
+        cookie: COOKIE,
+        last: LastContent::Inline(vec![1]),
+    }
+}
+
+fn terms() -> DraftTerms {
+    DraftTerms {
+        owner: 2,
+        place: place(),
+        replaces: Some(FILE),
+        at_deadline: DraftFate::SetAside,
+    }
+}
+
 #[test]
-fn actions_of_locks() {
+fn parts_of_commits_drafts_and_locks() {
+    let base = ATTRIBUTES.content();
     pin!(
-        LockAction[Take, Renew, End],
-        [LockAction::Take(LockKind::Shared), LockAction::Renew, LockAction::End],
+        ContentChange[Append, Extend, Replace],
+        [
+            ContentChange::Append(vec![1]),
+            ContentChange::Extend { base, start: 2, content: content() },
+            ContentChange::Replace {
+                base: Some(base), content: content(), place: place(), keep: KeepOld::Sometimes,
+            },
+        ],
         expect![[r#"
-            Take 0000
-            Renew 01
-            End 02
+            Append 000101
+            Extend 0181868080808080081102818680808080800804000101
+            Replace 02018186808080808008118186808080808008040001018184808080808004016e01
+        "#]]
+    );
+    pin!(
+        KeepOld[Always, Sometimes],
+        [KeepOld::Always, KeepOld::Sometimes],
+        expect![[r#"
+            Always 00
+            Sometimes 01
+        "#]]
+    );
+    pin!(
+        DraftFate[Show, SetAside],
+        [DraftFate::Show, DraftFate::SetAside],
+        expect![[r#"
+            Show 00
+            SetAside 01
+        "#]]
+    );
+    pin!(
+        AbandonedStep[Check, Adopt, Expire],
+        [AbandonedStep::Check, AbandonedStep::Adopt, AbandonedStep::Expire],
+        expect![[r#"
+            Check 00
+            Adopt 01
+            Expire 02
+        "#]]
+    );
+    pin!(
+        LockSpace[Flock, Record, Turn],
+        [LockSpace::Flock, LockSpace::Record, LockSpace::Turn],
+        expect![[r#"
+            Flock 00
+            Record 01
+            Turn 02
+        "#]]
+    );
+    pin!(
+        LockKind[Shared, Exclusive],
+        [LockKind::Shared, LockKind::Exclusive],
+        expect![[r#"
+            Shared 00
+            Exclusive 01
+        "#]]
+    );
+    pin!(
+        EditPolicy[Off, Append, On],
+        [EditPolicy::Off, EditPolicy::Append, EditPolicy::On],
+        expect![[r#"
+            Off 00
+            Append 01
+            On 02
         "#]]
     );
 }

@@ -1,6 +1,6 @@
 //! One value of everything.
 
-use eggs_proto::shard::{Dentry, SnapshotKey};
+use eggs_proto::shard::{Dentry, LockKind, LockRange, LockSpace, SnapshotKey};
 use eggs_proto::*;
 
 pub const DIR: InodeId = InodeId::new(InodeKind::Directory, ShardId(1), 2);
@@ -51,6 +51,13 @@ pub const ATTRIBUTES: Attributes = Attributes {
     ctime: FileTime(23),
     atime: FileTime(24),
     created: FileTime(25),
+    version: FILE,
+};
+pub const LOCK: LockRange = LockRange {
+    space: LockSpace::Record,
+    first: 2,
+    last: 3,
+    kind: LockKind::Exclusive,
 };
 pub const DENTRY: Dentry = Dentry {
     inode: FILE,

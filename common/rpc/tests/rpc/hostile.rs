@@ -37,8 +37,8 @@ async fn answer(stream: &mut TcpStream) -> Option<(Header, Vec<u8>)> {
 
 fn hello(role: PeerRole) -> Vec<u8> {
     let hello = Hello {
-        version_min: 1,
-        version_max: 1,
+        version_min: eggs_proto::PROTOCOL_VERSION,
+        version_max: eggs_proto::PROTOCOL_VERSION,
         role,
         nonce: [5; 16],
         program: "raw".into(),

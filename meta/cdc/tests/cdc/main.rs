@@ -9,4 +9,5 @@ mod driver;
 mod golden;
 mod operations;
 mod quotas;
+mod set_aside;
 mod trees;

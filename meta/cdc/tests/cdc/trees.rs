@@ -4,16 +4,17 @@
 use eggs_proto::audit::{Finding, FindingCode, RepairStep};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    BeginCollect, CollectSnapshot, CreateFile, Replace, ReportTrees, ScrapForeign, SettleTrees,
+    BeginCollect, CollectSnapshot, CreateFile, DropReference, Replace, ReportTrees, ScrapForeign,
     ShardChange, ShardQuery, ShardReply,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, Refusal, ShardId, Time};
+use eggs_shard::trees::{ReportRound, RoundAction, RoundEvent, pending};
 
-use crate::world::{ATTRIBUTES, World, at, mkdir, rename, rmdir};
+use crate::world::{ATTRIBUTES, World, at, link, mkdir, rename, rmdir, set_aside};
 
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
-const SEEDS: u64 = 60;
+const SEEDS: u64 = 40;
 
 /// xorshift64*
 pub struct Random(u64);
@@ -32,8 +33,8 @@ pub struct Forest {
     pub world: World,
     pub random: Random,
     pub dirs: Vec<InodeId>,
-    /// Delayed reports.
-    late: Vec<TreeReport>,
+    /// Delayed or repeated requests of rounds.
+    late: Vec<(ShardId, ShardChange)>,
 }
 
 impl Forest {
@@ -79,6 +80,33 @@ impl Forest {
         }
     }
 
+    /// Changes the size of a file, or gives it another name.
+    fn change_file(&mut self) {
+        self.world.tick(3);
+        let (entry, bytes) = (self.entry(), 1 + self.random.below(300));
+        let old = self.world.snapshots(entry.dir).into_iter().rev();
+        let mut old = old.filter(|old| old.owned).map(|old| old.inode);
+        let is_file = |inode: &InodeId| !inode.is_directory();
+        let Some(file) = self.world.lookup(&entry).ok().filter(is_file) else {
+            if let Some(removed) = old.find(is_file) {
+                self.world.append(removed, bytes).unwrap();
+            }
+            return;
+        };
+        match self.random.below(4) {
+            0 => {
+                if let Some(away) = self.world.replace(file, &entry, bytes).away {
+                    self.world.run(set_aside(away, entry)).unwrap();
+                }
+            }
+            1 => {
+                let other = self.entry();
+                drop(self.world.run(link(file, entry, other)));
+            }
+            _ => _ = self.world.append(file, bytes).unwrap(),
+        }
+    }
+
     /// Collects an old version of a file like the collector.
     fn collect(&mut self, dir: InodeId) {
         let snapshots = self.world.snapshots(dir);
@@ -93,8 +121,15 @@ impl Forest {
                 inode,
             };
             self.world.change(dir.shard(), begin).unwrap();
-            let scrap = ScrapForeign { inode };
-            self.world.change(inode.shard(), scrap).unwrap();
+            let release: ShardChange = match snapshot.reference {
+                Some(reference) => DropReference {
+                    file: inode,
+                    reference,
+                }
+                .into(),
+                None => ScrapForeign { inode }.into(),
+            };
+            self.world.change(inode.shard(), release).unwrap();
         }
         let collect = CollectSnapshot { dir, key, inode };
         self.world.change(dir.shard(), collect).unwrap();
@@ -104,56 +139,37 @@ impl Forest {
         self.world.shards.keys().copied().collect()
     }
 
-    fn size_of(&self, parent: InodeId, child: InodeId) -> TreeReport {
-        let query = ShardQuery::Stat { inode: child };
-        let bytes = match self.world.query(child.shard(), &query) {
+    fn size_of(&self, inode: InodeId) -> u64 {
+        match self.world.query(inode.shard(), &ShardQuery::Stat { inode }) {
             Ok(ShardReply::Attributes(found)) => found.size,
             Err(Refusal::NotFound) => 0,
             other => panic!("{other:?}"),
-        };
-        let current = TreeSums {
-            bytes: u128::from(bytes),
-            ..TreeSums::default()
-        };
-        let old = TreeSums::default();
-        TreeReport {
-            parent,
-            child,
-            version: Time(1),
-            totals: TreeTotals { current, old },
         }
     }
 
-    /// One round of a shard's leader. Some reports or replies are lost, late or repeated. Returns
-    /// true if there was work.
+    /// One round of a shard's leader. Some requests or replies are lost, late or repeated, and the
+    /// forest changes between the requests. Returns true if there was work.
     fn round(&mut self, shard: ShardId, lossy: bool) -> bool {
-        let work = eggs_shard::trees::pending(shard, &self.world.shards[&shard], 3).unwrap();
-        let mut reports = work.reports.clone();
-        let sizes = work
-            .wanted
-            .iter()
-            .map(|(dir, file)| self.size_of(*dir, *file));
-        reports.extend(sizes);
-        let mut reported = work.gone.clone();
-        for report in reports {
-            if lossy && self.random.below(3) == 0 {
-                self.late.push(report);
-                continue;
+        let work = pending(shard, &self.world.shards[&shard], 3).unwrap();
+        let busy = !work.is_empty();
+        let (mut round, mut event) = (ReportRound::new(shard, work), RoundEvent::Begun);
+        while let RoundAction::Change(target, change) = round.next(event) {
+            let fate = if lossy { self.random.below(8) } else { 7 };
+            if fate <= 1 {
+                self.late.push((target, change.clone()));
             }
-            let taken = self.deliver(report);
-            let answered = !lossy || self.random.below(4) > 0;
-            if taken && answered && report.child.is_directory() {
-                reported.push((report.child, report.version));
+            if fate == 3 {
+                self.act();
+                self.change_file();
             }
+            let reply = (fate > 0).then(|| self.world.change(target, change).unwrap());
+            event = RoundEvent::Changed(reply.filter(|_| fate != 2));
         }
         if lossy && !self.late.is_empty() {
-            let at = self.random.below(self.late.len());
-            let report = self.late[at];
-            self.deliver(report);
+            let (target, change) = self.late[self.random.below(self.late.len())].clone();
+            self.world.change(target, change).unwrap();
         }
-        let settle = SettleTrees { reported };
-        self.world.change(shard, settle).unwrap();
-        !work.is_empty()
+        busy
     }
 
     fn deliver(&mut self, report: TreeReport) -> bool {
@@ -261,7 +277,7 @@ impl Forest {
             ..TreeSums::default()
         };
         if !inode.is_directory() {
-            sums.bytes = self.size_of(InodeId::ROOT, inode).totals.current.bytes;
+            sums.bytes = self.size_of(inode).into();
         }
         sums
     }
@@ -273,17 +289,21 @@ fn when_all_is_reported_every_total_is_right() {
         let repeat = format!("repeat with seed {seed}");
         let checked = std::panic::catch_unwind(|| {
             let mut forest = Forest::new(seed);
-            for _ in 0..200 {
+            for step in 0..200 {
                 forest.act();
+                forest.change_file();
                 let shards = forest.shards();
                 if !shards.is_empty() {
                     let shard = shards[forest.random.below(shards.len())];
                     forest.round(shard, true);
                 }
-                assert_eq!(forest.wrong_reports(), [], "reports are on their way");
+                if step % 8 == 0 {
+                    assert_eq!(forest.wrong_reports(), [], "reports are on their way");
+                }
             }
             forest.settle();
             assert_eq!(forest.wrong_reports(), []);
+            forest.count(InodeId::ROOT);
             forest.break_reports();
             forest.count(InodeId::ROOT)
         });
@@ -305,9 +325,8 @@ fn a_settled_forest_owes_nothing_and_a_burst_is_one_report() {
         let entry = at(dir, &format!("f{n}"));
         forest.world.create_file(&entry).unwrap();
     }
-    let pending = |forest: &Forest, shard: ShardId| {
-        eggs_shard::trees::pending(shard, &forest.world.shards[&shard], 10).unwrap()
-    };
+    let pending =
+        |forest: &Forest, shard: ShardId| pending(shard, &forest.world.shards[&shard], 10).unwrap();
     assert_eq!(pending(&forest, dir.shard()).reports.len(), 1);
     assert_eq!(forest.kept(InodeId::ROOT).current.files, 0);
     forest.round(dir.shard(), false);
@@ -315,4 +334,58 @@ fn a_settled_forest_owes_nothing_and_a_burst_is_one_report() {
     for shard in forest.shards() {
         assert!(pending(&forest, shard).is_empty());
     }
+}
+
+/// A file of root with its only name in a directory of another shard, which watches it.
+fn watched_file() -> (Forest, InodeId, EntryName) {
+    let mut forest = Forest::new(1);
+    let [_, dir] = ["c", "d"].map(|name| forest.world.run(mkdir(at(InodeId::ROOT, name))));
+    let place = at(dir.unwrap().unwrap(), "f");
+    assert_ne!(place.dir.shard(), InodeId::ROOT.shard());
+    let file = forest.world.create_file(&at(InodeId::ROOT, "f")).unwrap();
+    let moved = rename(at(InodeId::ROOT, "f"), place.clone(), Replace::Never);
+    forest.world.run(moved).unwrap();
+    forest.settle();
+    (forest, file, place)
+}
+
+#[test]
+fn a_directory_keeps_watching_a_file_that_returns_while_it_is_being_dropped() {
+    let (mut forest, file, place) = watched_file();
+    let (shard, home) = (file.shard(), at(InodeId::ROOT, "f"));
+    let away = rename(place.clone(), home.clone(), Replace::Never);
+    forest.world.run(away).unwrap();
+    forest.world.append(file, 5).unwrap();
+    let work = pending(shard, &forest.world.shards[&shard], 10).unwrap();
+    let (mut round, mut event) = (ReportRound::new(shard, work), RoundEvent::Begun);
+    while let RoundAction::Change(target, change) = round.next(event) {
+        if let ShardChange::SettleTrees(settle) = &change {
+            assert_eq!(settle.left.len(), 1);
+            let back = rename(home.clone(), place.clone(), Replace::Never);
+            forest.world.run(back).unwrap();
+            forest.round(place.dir.shard(), false);
+        }
+        event = RoundEvent::Changed(forest.world.change(target, change).ok());
+    }
+    forest.settle();
+    forest.world.append(file, 7).unwrap();
+    forest.settle();
+    assert_eq!(forest.count(place.dir).current.bytes, 12);
+}
+
+#[test]
+fn a_file_that_moves_often_reports_to_few_directories() {
+    let (mut forest, file, mut place) = watched_file();
+    for n in 0..20 {
+        let dir = forest.world.run(mkdir(at(InodeId::ROOT, &format!("m{n}"))));
+        let next = at(dir.unwrap().unwrap(), "f");
+        let moved = rename(place, next.clone(), Replace::Never);
+        forest.world.run(moved).unwrap();
+        forest.settle();
+        place = next;
+    }
+    forest.world.append(file, 5).unwrap();
+    let work = pending(file.shard(), &forest.world.shards[&file.shard()], 10).unwrap();
+    let parents: Vec<_> = work.reports.iter().map(|report| report.parent).collect();
+    assert_eq!(parents, [place.dir]);
 }

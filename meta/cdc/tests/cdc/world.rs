@@ -10,8 +10,9 @@ use eggs_proto::audit::Finding;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CreateFile, DirectoryInfo, NewDentry, Replace, ShardCall, ShardChange, ShardQuery, ShardReply,
-    ShardRequest, Snapshot, UndeleteFile, UnlinkFile,
+    CommitContent, CommittedFile, ContentChange, CreateFile, CreateTransient, DirectoryInfo,
+    KeepOld, LastContent, NewContent, NewDentry, NewTransient, Replace, ShardCall, ShardChange,
+    ShardQuery, ShardReply, ShardRequest, Snapshot, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{
     CallError, CallResult, ClusterMap, InodeId, Name, NewAttributes, Refusal, RequestId, ShardId,
@@ -140,6 +141,43 @@ impl World {
             ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
             other => panic!("{other:?}"),
         }
+    }
+
+    /// Gives a file so many new bytes. The old ones become an old version of `place`.
+    pub fn replace(&mut self, file: InodeId, place: &EntryName, bytes: usize) -> CommittedFile {
+        let create = CreateTransient {
+            dir: place.dir,
+            attributes: ATTRIBUTES,
+            note: String::new(),
+        };
+        let created = self.change(file.shard(), create).unwrap();
+        let created = NewTransient::try_from(created).unwrap();
+        let change = ContentChange::Replace {
+            base: None,
+            content: NewContent {
+                file: created.file,
+                cookie: created.cookie,
+                last: LastContent::Inline(vec![2; bytes]),
+            },
+            place: place.clone(),
+            keep: KeepOld::Always,
+        };
+        self.commit(file, change).unwrap()
+    }
+
+    pub fn append(&mut self, file: InodeId, bytes: usize) -> Result<CommittedFile, Refusal> {
+        self.commit(file, ContentChange::Append(vec![3; bytes]))
+    }
+
+    fn commit(&mut self, file: InodeId, change: ContentChange) -> Result<CommittedFile, Refusal> {
+        let commit = CommitContent {
+            file,
+            draft: None,
+            client: 77,
+            change,
+            mtime: None,
+        };
+        Ok(self.change(file.shard(), commit)?.try_into().unwrap())
     }
 
     pub fn unlink(&mut self, entry: &EntryName) -> Result<(), Refusal> {
@@ -444,4 +482,8 @@ pub fn rename(source: EntryName, target: EntryName, replace: Replace) -> CdcOper
         target,
         replace,
     }
+}
+
+pub fn set_aside(file: InodeId, place: EntryName) -> CdcOperation {
+    CdcOperation::SetAside { file, place }
 }

@@ -16,16 +16,16 @@ use eggs_proto::{
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::{Peer, Reply, Request};
+use eggs_shard::leader::{Admission, admit};
 use eggs_trace::name_request;
 
 use super::driver::TransactionService;
 use super::pause::{PauseGate, TransactionPause};
-use crate::admission::Admission;
 use crate::audited_change::AuditedChange;
+use crate::errors;
 use crate::fault::FaultBox;
 use crate::metrics::CdcMetrics;
 use crate::router::MessageService;
-use crate::{admission, errors};
 
 /// Handles requests to the coordinator.
 pub(super) struct CdcService {
@@ -102,16 +102,13 @@ impl CdcService {
             let leader = group.leader();
             return Err(CallError::NotLeader { leader });
         }
-        for need in needs::of_cdc(&request) {
-            let checked = self.access.check(identity, need, Deadline::at(deadline));
-            if let Err(error) = checked.await {
-                if let CallError::Refused(denial @ Refusal::Denied(_)) = &error {
-                    self.access.audit.denied(peer, request.kind(), denial);
-                }
-                return Err(error);
-            }
+        let (needs, no_files) = ((needs::of_cdc(&request), None), |_, _| Ok(None));
+        let checked = (self.access).check(identity, needs, no_files, Deadline::at(deadline));
+        let checked = checked.await;
+        if let Err(CallError::Refused(denial @ Refusal::Denied(_))) = &checked {
+            self.access.audit.denied(peer, request.kind(), denial);
         }
-        Ok(())
+        checked
     }
 
     async fn answer(
@@ -179,15 +176,11 @@ impl CdcService {
             Some(demand) => self.quotas.check(demand).await,
             None => QuotaVerdict::Fits,
         };
-        let refuse = |refusal| CdcCommand::Refuse { id, refusal };
-        let admission = admission::admit(operation.growth(), role, group.space());
-        let begin = match (admission, quota) {
-            (Admission::RefuseInLog, _) => refuse(Refusal::MetadataFull),
-            (Admission::RefuseAtOnce, _) => {
-                return Err(CallError::Refused(Refusal::MetadataFull));
-            }
-            (Admission::Propose, QuotaVerdict::Exceeds) => refuse(Refusal::QuotaExceeded),
-            (Admission::Propose, QuotaVerdict::Fits) => CdcCommand::Begin { id, operation },
+        let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
+        let begin = match admit(operation.growth(), role, group.space(), quota) {
+            Admission::RefuseInLog(refusal) => CdcCommand::Refuse { id, refusal },
+            Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
+            Admission::Propose => CdcCommand::Begin { id, operation },
         };
         let mut waiting = self.driver.waiters.join(id);
         let command = Command {

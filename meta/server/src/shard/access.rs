@@ -2,28 +2,21 @@
 //! else with them.
 
 use eggs_cluster::Deadline;
-use eggs_cluster::access::{AccessNeed, InodeUse, needs};
+use eggs_cluster::access::{AccessNeed, needs};
 use eggs_host::not_read;
 use eggs_proto::shard::{
-    DirectoryInfo, FilePlace, ShardCall, ShardQuery, ShardReply, ShardRequest,
+    DirectoryInfo, HeldInode, ShardCall, ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{
-    AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, DirectoryUse,
-    FeatureLevel, GroupId, InodeId, Ownership, Refusal, ShardId, decode_request,
+    AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, FeatureLevel,
+    GroupId, InodeId, Refusal, ShardId, decode_request,
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::Peer;
-use eggs_shard::{HeldInode, InodeHolder};
 
+use super::leader::require_leader;
 use super::service::{RequestContext, ShardService};
 use crate::errors;
-
-/// What a restricted client says about the file of its request.
-struct FileClaim<'a> {
-    identity: &'a ClientIdentity,
-    place: Option<&'a FilePlace>,
-    deadline: Deadline,
-}
 
 impl ShardService {
     /// Answers a request of a restricted client.
@@ -85,98 +78,33 @@ impl ShardService {
     ) -> CallResult<()> {
         let group = node.group(GroupId::of_shard(call.shard));
         let group = group.ok_or(CallError::NotHosted)?;
-        if !group.is_leader() {
-            // Only the leader knows where all files are.
-            let leader = group.leader();
-            return Err(CallError::NotLeader { leader });
-        }
-        let claim = FileClaim {
-            identity,
-            place: match &call.request {
-                ShardRequest::QueryPlaced { place, .. }
-                | ShardRequest::ChangePlaced { place, .. } => Some(place),
-                ShardRequest::Query(_)
-                | ShardRequest::QueryAny(_)
-                | ShardRequest::Change { .. }
-                | ShardRequest::ChangeFor { .. }
-                | ShardRequest::Lease(_)
-                | ShardRequest::HoldName(_) => None,
-            },
-            deadline,
+        require_leader(&group)?; // only the leader knows where all files are
+        let place = match &call.request {
+            ShardRequest::QueryPlaced { place, .. } | ShardRequest::ChangePlaced { place, .. } => {
+                Some(place)
+            }
+            ShardRequest::Query(_)
+            | ShardRequest::QueryAny(_)
+            | ShardRequest::Change { .. }
+            | ShardRequest::ChangeFor { .. }
+            | ShardRequest::Lease(_)
+            | ShardRequest::AwaitRecall(_) => None,
         };
-        for need in needs::of_shard(&call.request) {
-            match need {
-                AccessNeed::Inode(inode, used, cookie) => {
-                    group
-                        .ready_to_read(caller.deadline)
-                        .await
-                        .map_err(not_read)?;
-                    self.permit_inode(&group, call.shard, &claim, (inode, used, cookie))
-                        .await?;
-                }
-                elsewhere => self.access.check(identity, elsewhere, deadline).await?,
-            }
+        let needs = needs::of_shard(&call.request);
+        if needs
+            .iter()
+            .any(|need| matches!(need, AccessNeed::Inode(..)))
+        {
+            let ready = group.ready_to_read(caller.deadline);
+            ready.await.map_err(not_read)?;
         }
-        Ok(())
-    }
-
-    /// Checks the right to an inode by the directory that holds it.
-    async fn permit_inode(
-        &self,
-        group: &Group,
-        shard: ShardId,
-        claim: &FileClaim<'_>,
-        (inode, used, cookie): (InodeId, InodeUse, Option<Cookie>),
-    ) -> CallResult<()> {
-        let FileClaim {
-            identity,
-            place,
-            deadline,
-        } = *claim;
-        let cookie = cookie.or(match place {
-            Some(FilePlace::Writer(cookie)) => Some(*cookie),
-            Some(FilePlace::Name(_)) | None => None,
-        });
-        let mut found = self.held_inode(group, shard, (inode, cookie))?;
-        let right = used.right();
-        let reach = async |dir| {
-            let need = AccessNeed::Directory(dir, right);
-            self.access.check(identity, need, deadline).await?;
-            if dir == inode {
-                return Ok(());
-            }
-            let need = AccessNeed::Mode(dir, DirectoryUse::Search);
-            self.access.check(identity, need, deadline).await
+        let find = |inode, cookie| {
+            let held = self.held_inode(&group, call.shard, (inode, cookie));
+            held.map(Some)
         };
-        match (found.holder, place) {
-            (InodeHolder::Writer, _) => return Ok(()),
-            (InodeHolder::Directory(dir), _) => reach(dir).await?,
-            (InodeHolder::Unknown, Some(FilePlace::Name(entry))) => {
-                reach(entry.dir).await?;
-                let wanted = (inode, right);
-                if !self.access.holds(entry, wanted, deadline).await? {
-                    return Err(Refusal::NotFound.into()); // the name was removed or replaced
-                }
-                // The file may have been published only now.
-                found = self.held_inode(group, shard, (inode, None))?;
-            }
-            (InodeHolder::Unknown, Some(FilePlace::Writer(_)) | None) => {
-                let need = AccessNeed::Inode(inode, used, None);
-                return self.access.check(identity, need, deadline).await;
-            }
-        }
-        let needs_owner = |ownership: &Ownership| match used {
-            InodeUse::Attributes => false,
-            InodeUse::Content => identity.obeys_modes() && !ownership.is_readable_by(identity),
-            InodeUse::Change => true,
-        };
-        match found.ownership.filter(needs_owner) {
-            Some(Ownership { uid, .. }) => {
-                let need = AccessNeed::Owner(uid);
-                self.access.check(identity, need, deadline).await
-            }
-            None => Ok(()),
-        }
+        self.access
+            .check(identity, (needs, place), find, deadline)
+            .await
     }
 
     fn held_inode(

@@ -1,11 +1,10 @@
 //! Finds the changes of a shard that belong into the audit log.
 
 use eggs_host::not_read;
-use eggs_proto::shard::{ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{InodeHolder, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::Peer;
-use eggs_shard::InodeHolder;
 
 use super::service::{RequestContext, ShardService};
 use crate::audited_change::AuditedChange;
@@ -34,7 +33,7 @@ impl ShardService {
             | ShardRequest::QueryAny(_)
             | ShardRequest::QueryPlaced { .. }
             | ShardRequest::Lease(_)
-            | ShardRequest::HoldName(_) => None,
+            | ShardRequest::AwaitRecall(_) => None,
         };
         let Some(change) = change else {
             return answer.await;

@@ -12,13 +12,12 @@ use eggs_proto::{
     CallError, CallResult, InodeId, Refusal, RequestId, ShardId, Time, decode, encode,
 };
 use eggs_raft::Group;
+use eggs_shard::leader::{Admission, admit};
 use eggs_shard::trees::{GATHER, GATHER_QUOTA};
 use eggs_shard::{PrepareContext, ShardCommand, quota_charge};
 
 use super::schemes::{of_root, sets_root_policy, stored_by};
 use super::service::{RequestContext, ShardService};
-use crate::admission;
-use crate::admission::Admission;
 
 /// The timeout for fetching the cluster map.
 const MAP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -31,23 +30,16 @@ impl ShardService {
         caller: RequestContext,
         (id, change): (RequestId, ShardChange),
     ) -> CallResult<ShardReply> {
-        if !group.is_leader() {
-            let leader = group.leader();
-            return Err(CallError::NotLeader { leader });
-        }
         let now = clock::now();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
-        let gather = self.gather_time(&change);
-        let admission = admission::admit(eggs_shard::growth(&change), caller.origin, group.space());
-        let command = match (admission, self.quota_verdict(group, shard, &change).await?) {
-            (Admission::RefuseInLog, _) => ShardCommand::refused(Refusal::MetadataFull),
-            (Admission::RefuseAtOnce, _) => {
-                return Err(CallError::Refused(Refusal::MetadataFull));
-            }
-            (Admission::Propose, QuotaVerdict::Exceeds) => {
-                ShardCommand::refused(Refusal::QuotaExceeded)
-            }
-            (Admission::Propose, QuotaVerdict::Fits) => {
+        let (quota, charged) = self.quota_verdict(group, shard, &change).await?;
+        let gather = self.gather_time(&change, charged);
+        let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
+        let growth = eggs_shard::growth(&change);
+        let command = match admit(growth, caller.origin, group.space(), quota) {
+            Admission::RefuseInLog(refusal) => ShardCommand::refused(refusal),
+            Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
+            Admission::Propose => {
                 self.command(group, (shard, now), caller.origin, change)
                     .await?
             }
@@ -81,35 +73,42 @@ impl ShardService {
         Ok(reply)
     }
 
-    /// Checks a change against the quotas above its directory.
+    /// Checks a change against the quotas above its directory. Also returns that directory.
     async fn quota_verdict(
         &self,
         group: &Group,
         shard: ShardId,
         change: &ShardChange,
-    ) -> CallResult<QuotaVerdict> {
+    ) -> CallResult<(QuotaVerdict, Option<InodeId>)> {
         if !self.quotas.any() {
-            return Ok(QuotaVerdict::Fits);
+            return Ok((QuotaVerdict::Fits, None));
         }
         let charge = group
             .read_local(|store| quota_charge(shard, store, change))
             .map_err(|fault| self.fault.report(&fault))?;
-        Ok(match charge {
+        let verdict = match charge {
             Some((dir, charge)) => self.quotas.check(QuotaDemand::Adds { dir, charge }).await,
             None => QuotaVerdict::Fits,
-        })
+        };
+        Ok((verdict, charge.map(|(dir, _)| dir)))
     }
 
     /// How long the totals may wait for more changes. Below a quota, they are due sooner.
-    fn gather_time(&self, change: &ShardChange) -> Duration {
+    fn gather_time(&self, change: &ShardChange, charged: Option<InodeId>) -> Duration {
         let is_covered = |dir: InodeId| self.quotas.covers(dir);
         let hurries = self.quotas.any()
             && match (change, Touched::by(change)) {
                 (ShardChange::ReportTrees(ReportTrees { reports }), _) => {
                     reports.iter().any(|report| is_covered(report.parent))
                 }
+                (ShardChange::SettleTrees(settle), _) => {
+                    let mut watched = settle.watched.iter();
+                    watched.any(|(_, report)| is_covered(report.parent))
+                }
+                // A draft is charged before it counts, so its directory is not known here.
+                (ShardChange::EndDraft(_), Touched::None) => true,
                 (_, Touched::One(dir)) => is_covered(dir),
-                (_, Touched::None | Touched::Any) => false,
+                (_, Touched::None | Touched::Any) => charged.is_some_and(is_covered),
             };
         if hurries { GATHER_QUOTA } else { GATHER }
     }

@@ -4,8 +4,7 @@ mod access;
 mod audit;
 mod change;
 mod disk_shares;
-mod holds;
-mod leases;
+mod leader;
 mod peers;
 mod query;
 mod schemes;
@@ -25,8 +24,7 @@ use crate::metrics::ShardMetrics;
 use crate::router::RequestRouter;
 use crate::{RunningServer, ServerConfig};
 use disk_shares::DiskShares;
-use holds::HeldNames;
-use leases::ShardLeases;
+use leader::ShardLeaders;
 use peers::ShardPeers;
 use schemes::SchemesInUse;
 use service::ShardService;
@@ -43,8 +41,7 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
         schemes: SchemesInUse::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),
-        leases: ShardLeases::default(),
-        holds: HeldNames::default(),
+        leaders: ShardLeaders::default(),
     };
     let groups = ShardId::all().map(|shard| GroupSpec {
         group: GroupId::of_shard(shard),

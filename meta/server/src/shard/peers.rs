@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, RequestId, ShardId};
 use eggs_raft::Node;
 
@@ -44,11 +44,6 @@ impl ShardPeers {
                 .await;
         }
         let request = ShardRequest::Change { id, change };
-        self.ask(&ShardCall { shard, request }).await
-    }
-
-    pub async fn query(&self, shard: ShardId, query: ShardQuery) -> CallResult<ShardReply> {
-        let request = ShardRequest::Query(query);
         self.ask(&ShardCall { shard, request }).await
     }
 

@@ -6,8 +6,17 @@ use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, ShardId};
 use eggs_raft::Group;
 use eggs_shard::QueryContext;
+use eggs_shard::leader::PendingRequest;
 
+use super::leader::require_leader;
 use super::service::{RequestContext, ShardService};
+
+/// What the first look at the state gives.
+enum QueryOutcome {
+    Answer(ShardReply),
+    /// The query has met a draft.
+    Recall(Box<PendingRequest>),
+}
 
 impl ShardService {
     pub(super) async fn query(
@@ -17,7 +26,6 @@ impl ShardService {
         caller: RequestContext,
         query: ShardQuery,
     ) -> CallResult<ShardReply> {
-        self.holds.wait(caller, &query).await;
         group
             .ready_to_read(caller.deadline)
             .await
@@ -25,8 +33,8 @@ impl ShardService {
         if let ShardQuery::Audit { .. } = query {
             return self.audit(group, shard, caller, query).await;
         }
-        let answer = |store: &dyn StoreRead| self.answer_from(store, shard, caller, &query);
-        group.read_local(answer)
+        let found = group.read_local(|store| self.look(store, shard, caller, &query))?;
+        self.settle((group, shard), caller, &query, found).await
     }
 
     /// Answers a query on any replica. Audits go to the leader, because they keep a replica busy
@@ -41,15 +49,54 @@ impl ShardService {
         if let ShardQuery::Audit { .. } | ShardQuery::AuditTrees { .. } = query {
             return self.query(group, shard, caller, query).await;
         }
-        self.holds.wait(caller, &query).await;
         let point = group.ready_to_read_anywhere(caller.deadline).await;
         let point = point.map_err(not_read)?;
-        let answer = |store: &dyn StoreRead| self.answer_from(store, shard, caller, &query);
+        let look = |store: &dyn StoreRead| self.look(store, shard, caller, &query);
         let being_replaced = || {
             let what = "a checkpoint is being installed";
             Err(CallError::Unavailable(what.into()))
         };
-        group.read_at(point, answer).unwrap_or_else(being_replaced)
+        let found = group.read_at(point, look).unwrap_or_else(being_replaced)?;
+        self.settle((group, shard), caller, &query, found).await
+    }
+
+    fn look(
+        &self,
+        store: &dyn StoreRead,
+        shard: ShardId,
+        caller: RequestContext,
+        query: &ShardQuery,
+    ) -> CallResult<QueryOutcome> {
+        let answer = self.answer_from(store, shard, caller, query);
+        let pending =
+            PendingRequest::query(shard, store, caller.origin, query, answer.as_ref().ok());
+        match pending.map_err(|fault| self.fault.report(&fault))? {
+            Some(pending) => Ok(QueryOutcome::Recall(Box::new(pending))),
+            None => answer.map(QueryOutcome::Answer),
+        }
+    }
+
+    /// Returns the answer. After a recall, which only the leader can make, it reads the state anew.
+    async fn settle(
+        &self,
+        (group, shard): (&Group, ShardId),
+        caller: RequestContext,
+        query: &ShardQuery,
+        found: QueryOutcome,
+    ) -> CallResult<ShardReply> {
+        let pending = match found {
+            QueryOutcome::Answer(reply) => return Ok(reply),
+            QueryOutcome::Recall(pending) => pending,
+        };
+        require_leader(group)?;
+        let deadline = caller.deadline;
+        // In a box, because other queries must not pay for its size.
+        Box::pin(async {
+            self.await_turn((group, shard), deadline, *pending).await?;
+            group.ready_to_read(deadline).await.map_err(not_read)
+        })
+        .await?;
+        group.read_local(|store| self.answer_from(store, shard, caller, query))
     }
 
     pub(super) fn answer_from(

@@ -13,8 +13,7 @@ use eggs_rpc::{Peer, Reply, Request};
 use eggs_trace::name_request;
 
 use super::disk_shares::DiskShares;
-use super::holds::HeldNames;
-use super::leases::ShardLeases;
+use super::leader::ShardLeaders;
 use super::schemes::SchemesInUse;
 use super::tree_totals::ChangedShards;
 use crate::errors;
@@ -37,10 +36,8 @@ pub(super) struct ShardService {
     pub quotas: QuotaWatch,
     /// Rights of restricted clients.
     pub access: AccessWatch,
-    /// Directory leases.
-    pub leases: ShardLeases,
-    /// Names that clients wait for.
-    pub holds: HeldNames,
+    /// Directory leases and recalls of drafts.
+    pub leaders: ShardLeaders,
 }
 
 /// The role of the sender, and the deadline of its request.
@@ -125,9 +122,10 @@ impl ShardService {
                 let answer = self.lease(&group, shard, caller, &wanted).await;
                 (answer, &self.metrics.queries, &self.metrics.query_seconds)
             }
-            ShardRequest::HoldName(wanted) => {
-                let answer = self.hold_name(&group, shard, caller, wanted).await;
-                (answer, &self.metrics.queries, &self.metrics.query_seconds)
+            // It is not measured, because it waits on purpose.
+            ShardRequest::AwaitRecall(poll) => {
+                eggs_trace::expect_waiting();
+                return Box::pin(self.await_recall(&group, shard, caller, poll)).await;
             }
         };
         time.observe(began.elapsed().as_secs_f64());

@@ -4,8 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{CallError, GroupId, InodeId, Refusal, RequestId, ShardId};
+use eggs_proto::{GroupId, RequestId, ShardId};
 use eggs_shard::trees::{
     ROUND_MAX, ReportRound, ReportSchedule, RoundAction, RoundEvent, RoundResult, pending,
 };
@@ -141,7 +140,6 @@ impl TreeReporter {
         let mut event = RoundEvent::Begun;
         loop {
             event = match round.next(event) {
-                RoundAction::Stat(files) => RoundEvent::Found(self.stat(files).await),
                 RoundAction::Change(target, change) => {
                     let answer = self.peers.change(target, (ids.next(), change)).await;
                     RoundEvent::Changed(answer.ok())
@@ -149,19 +147,5 @@ impl TreeReporter {
                 RoundAction::End(result) => return result,
             };
         }
-    }
-
-    /// Fetches the attributes of files of other shards.
-    async fn stat(&self, files: Vec<InodeId>) -> Vec<Option<Result<ShardReply, Refusal>>> {
-        let asked = files.into_iter().map(|file| async move {
-            let query = ShardQuery::Stat { inode: file };
-            match self.peers.query(file.shard(), query).await {
-                Ok(found) => Some(Ok(found)),
-                Err(CallError::Refused(refusal)) => Some(Err(refusal)),
-                Err(_) => None,
-            }
-        });
-        let asked = stream::iter(asked.collect::<Vec<_>>());
-        asked.buffered(SHARDS_IN_FLIGHT).collect().await
     }
 }

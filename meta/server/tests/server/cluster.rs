@@ -35,6 +35,8 @@ pub const ATTRIBUTES: NewAttributes = NewAttributes {
     mtime: None,
     atime: None,
 };
+/// The client in the ids of all changes.
+pub const CLIENT: u64 = 4711;
 const SECRET: Secret = Secret::new([9; 32]);
 /// Enough for a busy machine; reached only by failures.
 pub const LONG: Duration = Duration::from_secs(60);
@@ -246,7 +248,7 @@ impl Cluster {
     pub fn next_id(&mut self) -> RequestId {
         self.sequence += 1;
         RequestId {
-            client: 4711,
+            client: CLIENT,
             sequence: self.sequence,
         }
     }

@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, CdcRequest};
 use eggs_proto::shard::{
-    ClearPolicy, CreateFile, CreateSymlink, CreateTransient, DirectoryInfo, FilePlace, HoldRequest,
-    LeaseRequest, NewDentry, RenameDentry, Replace, ReserveFiles, SetAttributes, SetXattr,
-    ShardChange, ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile,
+    ClearPolicy, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
+    DirectoryInfo, FilePlace, LeaseRequest, LockKind, LockRange, LockSpace, NewDentry,
+    RenameDentry, Replace, ReserveFiles, SetAttributes, SetLocks, SetXattr, ShardChange,
+    ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, CallError, ClientIdentity, Cookie, IdentityRoot, InodeId,
@@ -17,7 +18,7 @@ use eggs_proto::{
 };
 use eggs_rpc::{Client, RpcError};
 
-use crate::cluster::{ATTRIBUTES, Cluster, at};
+use crate::cluster::{ATTRIBUTES, CLIENT, Cluster, at};
 
 pub const ROOT: InodeId = InodeId::ROOT;
 /// Far above what it takes on a loaded machine.
@@ -60,6 +61,25 @@ pub async fn create_as(
     match c.change(dir, create).await? {
         ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
         other => panic!("{other:?}"),
+    }
+}
+
+pub const fn commit(file: InodeId, change: ContentChange) -> CommitContent {
+    CommitContent {
+        file,
+        draft: None,
+        client: CLIENT,
+        change,
+        mtime: None,
+    }
+}
+
+pub fn lock(file: InodeId, space: LockSpace, kind: LockKind) -> SetLocks {
+    SetLocks {
+        file,
+        client: CLIENT,
+        continues: false,
+        locks: vec![LockRange::whole(space, kind)],
     }
 }
 
@@ -107,6 +127,7 @@ fn reads(dir: InodeId, file: InodeId) -> Vec<Q> {
             offset: 0,
             limit,
             cookie: None,
+            version: None,
         },
     ]
 }
@@ -139,6 +160,8 @@ fn changes(dir: InodeId, file: InodeId) -> Vec<ShardChange> {
         }
         .into(),
         ReserveFiles { dir, count: 1 }.into(),
+        commit(file, ContentChange::Append(b"more".to_vec())).into(),
+        lock(file, LockSpace::Record, LockKind::Exclusive).into(),
         SetAttributes {
             inode: file,
             change: AttributeChange {
@@ -215,15 +238,6 @@ async fn only_the_roots_of_an_identity_are_accessible() {
             let text = format!("{change:?}");
             is_denied(c.change(dir, change).await, &text);
         }
-        let request = HoldRequest {
-            client: 1,
-            dir,
-            name: at(dir, "f").name,
-            id: 1,
-            ms: 1000,
-        };
-        let held = c.shard(dir.shard(), ShardRequest::HoldName(request)).await;
-        is_denied(held, "a hold");
         for operation in transactions(write.1, dir, file) {
             let text = format!("{operation:?}");
             is_denied(c.run(operation).await, &text);
@@ -323,6 +337,8 @@ async fn content_of_others(c: &mut Cluster, from: InodeId) {
         cookie: Cookie(1),
         offset: 0,
         from,
+        version: from,
+        from_cookie: None,
         start: 0,
         end: 6,
     };

@@ -103,6 +103,7 @@ fn uses(file: InodeId, place: &EntryName) -> Vec<ShardRequest> {
         offset: 0,
         limit: 10,
         cookie: None,
+        version: None,
     };
     let place = FilePlace::Name(place.clone());
     [Q::Stat { inode: file }, extents]

@@ -5,6 +5,7 @@
 mod cluster;
 
 mod coordinator;
+mod drafts;
 mod identities;
 mod lost_access;
 mod permissions;

@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, CdcReply};
 use eggs_proto::shard::{
-    CreateTransient, LastContent, LeaseRequest, NewTransient, Publish, PublishTarget, RenameDentry,
-    Replace, SetAttributes, SetXattr, ShardQuery as Q, ShardReply, ShardRequest, UnlinkFile,
+    CommitContent, ContentChange, DraftAccess, DraftFate, EndDraft, KeepOld, LeaseRequest,
+    LockKind, LockSpace, RenameDentry, RenewDraft, Replace, SetAttributes, SetXattr, ShardChange,
+    ShardQuery as Q, ShardReply, ShardRequest, UnlinkFile,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, ClientIdentity, InodeId, NewAttributes, Refusal, XattrMode,
@@ -13,7 +14,8 @@ use eggs_proto::{
 };
 
 use crate::cluster::{ATTRIBUTES, Cluster, at};
-use crate::identities::{BOUND, ROOT, create_as, identity, is_denied, query, switch};
+use crate::drafts::{new_content, save, terms};
+use crate::identities::{BOUND, ROOT, commit, create_as, identity, is_denied, lock, query, switch};
 
 const ME: u32 = 1000;
 const OTHER: u32 = 2000;
@@ -59,6 +61,7 @@ async fn read(c: &Cluster, file: InodeId) -> Result<ShardReply, Refusal> {
         offset: 0,
         limit: 10,
         cookie: None,
+        version: None,
     };
     query(c, file.shard(), extents).await
 }
@@ -233,24 +236,8 @@ async fn an_identity_takes_over_no_file_and_no_group() {
     let of = create_as(&mut c, dir, "theirs", owned(OTHER, TEAM, 0o600));
     let of = of.await.unwrap();
     switch(&mut c, &me());
-    let create = CreateTransient {
-        dir,
-        attributes: owned(OTHER, TEAM, 0o600), // as when it fills an empty file
-        note: String::new(),
-    };
-    let Ok(ShardReply::Transient(NewTransient { file, cookie })) = c.change(dir, create).await
-    else {
-        panic!("no transient file");
-    };
-    let name = at(dir, "theirs").name;
-    let fill = Publish {
-        file,
-        cookie,
-        target: PublishTarget::Content { dir, name, of },
-        content: LastContent::Inline(b"mine".to_vec()),
-        attributes: MINE,
-        ctime: None,
-    };
+    let content = new_content(&mut c, dir).await;
+    let fill = save(&content, MINE, terms(at(dir, "theirs"), Some(of)));
     is_denied(c.change(dir, fill).await, "fill");
     let program = owned(ME, 0, 0o2755);
     is_denied(create_as(&mut c, dir, "sh", program).await, "setgid");
@@ -298,5 +285,115 @@ async fn a_writable_file_gets_new_versions_in_a_closed_directory() {
     ] {
         create_as(&mut c, dir, name, new).await.unwrap();
     }
+    c.stop_all().await;
+}
+
+#[tokio::test]
+async fn files_are_written_and_locked_as_their_modes_say() {
+    use LockKind::{Exclusive, Shared};
+    let mut c = Cluster::start(1, 0).await;
+    let mut files = Vec::new();
+    for (attributes, reads, writes) in [
+        (owned(ME, STRANGERS, 0o000), true, true),
+        (owned(OTHER, TEAM, 0o660), true, true),
+        (owned(OTHER, TEAM, 0o620), false, true),
+        (owned(OTHER, TEAM, 0o646), true, false),
+        (owned(OTHER, STRANGERS, 0o660), false, false),
+        // The new content would run with rights that the identity lacks.
+        (owned(OTHER, TEAM, 0o4775), true, false),
+        (owned(ME, STRANGERS, 0o2755), true, false),
+    ] {
+        let name = files.len().to_string();
+        let file = create_as(&mut c, ROOT, &name, attributes).await.unwrap();
+        files.push((file, reads, writes));
+    }
+    switch(&mut c, &me());
+    for (index, (file, reads, writes)) in files.into_iter().enumerate() {
+        let append = commit(file, ContentChange::Append(b"x".to_vec()));
+        for (change, is_permitted) in [
+            (append.into(), writes),
+            (lock(file, LockSpace::Record, Exclusive).into(), writes),
+            (lock(file, LockSpace::Turn, Shared).into(), writes),
+            (
+                lock(file, LockSpace::Record, Shared).into(),
+                reads || writes,
+            ),
+            (
+                lock(file, LockSpace::Flock, Exclusive).into(),
+                reads || writes,
+            ),
+        ] {
+            let change: ShardChange = change;
+            let text = format!("file {index}: {change:?}");
+            match c.change(file, change).await {
+                answer if is_permitted => drop(answer.expect(&text)),
+                answer => is_denied(answer, &text),
+            }
+        }
+    }
+    c.stop_all().await;
+}
+
+#[tokio::test]
+async fn a_draft_needs_the_rights_to_its_file_and_place_and_then_only_its_cookie() {
+    let mut c = Cluster::start(1, 1).await;
+    let open = owned(OTHER, TEAM, 0o777);
+    let dir = mkdir(&mut c, (ROOT, "home"), open).await.unwrap();
+    let (shared, private) = (owned(OTHER, TEAM, 0o664), owned(OTHER, TEAM, 0o644));
+    let file = create_as(&mut c, dir, "shared", shared).await.unwrap();
+    let closed = create_as(&mut c, dir, "private", private).await.unwrap();
+    let with_roots = |roots: &[_]| ClientIdentity {
+        gids: vec![TEAM],
+        ..identity(roots, &[ME])
+    };
+    let reads = (ROOT, AccessRight::Read);
+    switch(&mut c, &with_roots(&[reads, (dir, AccessRight::Write)]));
+    let content = new_content(&mut c, dir).await;
+    let (here, outside) = (at(dir, "shared"), at(ROOT, "shared"));
+    let replace = ContentChange::Replace {
+        base: None,
+        content: content.clone(),
+        place: outside.clone(),
+        keep: KeepOld::Always,
+    };
+    is_denied(c.change(dir, commit(file, replace)).await, "old version");
+    let good = terms(here.clone(), Some(file));
+    for (attributes, terms) in [
+        (shared, terms(outside, Some(file))),
+        (shared, terms(at(dir, "new"), None)),
+        (owned(0, 0, 0o4755), good.clone()),
+    ] {
+        let text = format!("{attributes:?} {terms:?}");
+        is_denied(
+            c.change(dir, save(&content, attributes, terms)).await,
+            &text,
+        );
+    }
+    c.change(dir, save(&content, shared, good)).await.unwrap();
+    let (draft, cookie) = (content.file, content.cookie);
+    let renew = RenewDraft {
+        file: draft,
+        cookie,
+        terms: terms(here, Some(closed)),
+    };
+    is_denied(c.change(dir, renew).await, "another file");
+    switch(&mut c, &with_roots(&[reads]));
+    let append = |file| CommitContent {
+        draft: Some(DraftAccess {
+            cookie,
+            at_deadline: DraftFate::Show,
+        }),
+        ..commit(file, ContentChange::Append(b"!".to_vec()))
+    };
+    let no_draft = c.change(dir, append(closed)).await;
+    assert_eq!(no_draft, Err(Refusal::NotTransient));
+    c.change(dir, append(draft)).await.unwrap();
+    let end = EndDraft {
+        file: draft,
+        cookie,
+        fate: DraftFate::Show,
+        new_name: None,
+    };
+    c.change(dir, end).await.unwrap();
     c.stop_all().await;
 }

@@ -2,20 +2,18 @@
 
 use eggs_proto::audit::{RecountFrom, ShardRepair};
 use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::LockAction::{End, Renew, Take};
-use eggs_proto::shard::LockKind::{Exclusive, Shared};
 use eggs_proto::shard::{
     AbandonDirectory, AddHole, AddInline, AddName, AddReference, AdvanceTime, AssignToHdd,
     BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot, CreateDirectory,
     CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient,
     DetachDirectory, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs, FinishHeal,
-    GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockHolder,
-    LockName, LockPurpose, LockVersion, Publish, PublishTarget, ReferenceReport, ReleaseAction,
-    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks,
-    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory,
-    ScrapForeign, ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
-    SettleReferences, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents,
-    SnapshotKey, UndeleteFile, UnlinkFile,
+    GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockPurpose,
+    LockVersion, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
+    RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReportReferences,
+    ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory, ScrapForeign,
+    ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
+    SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, SnapshotKey, UndeleteFile,
+    UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -36,7 +34,7 @@ use crate::{
 pub(super) struct ChangeGenerator {
     random: PlacementRandom,
     /// Known transient files, and invented ones.
-    files: Vec<(InodeId, Cookie)>,
+    pub(super) files: Vec<(InodeId, Cookie)>,
     snapshots: Vec<(InodeId, SnapshotKey, InodeId)>,
     garbage: Vec<BlockFacts>,
 }
@@ -284,7 +282,8 @@ impl ChangeGenerator {
     }
 
     pub(super) fn change(&mut self, bench: &Bench) -> C {
-        match self.below(7) {
+        match self.below(9) {
+            7..=8 => self.version_change(bench),
             6 => self.healing(bench),
             0..=1 => self.content_change(bench),
             2..=3 => self.name_change(bench),
@@ -296,12 +295,15 @@ impl ChangeGenerator {
     pub(super) fn content_change(&mut self, bench: &Bench) -> C {
         let (file, cookie) = self.file();
         let offset = self.offset(bench, file);
+        let from = self.heal_target(bench).file;
         match self.below(13) {
             11..=12 => C::ShareExtents(ShareExtents {
                 file,
                 cookie,
                 offset: bench.stat(file).map_or(offset, |stat| stat.size),
-                from: self.heal_target(bench).file,
+                from,
+                version: self.stamp(bench, from).version,
+                from_cookie: Some(self.file().1),
                 start: [0, 100_000][usize::from(self.below(8) == 0)],
                 end: [u64::MAX, self.number()][usize::from(self.below(4) == 0)],
             }),
@@ -367,15 +369,6 @@ impl ChangeGenerator {
                 value: vec![1; self.below(70_000) as usize],
                 mode: [XattrMode::Set, XattrMode::Create, XattrMode::Replace]
                     [self.below(3) as usize],
-            }),
-            12 if self.below(2) == 0 => C::LockName(LockName {
-                dir: self.dir(),
-                name: self.name(),
-                holder: LockHolder {
-                    client: self.below(2),
-                    serial: 0,
-                },
-                action: [Take(Shared), Take(Exclusive), Renew, End][self.below(4) as usize],
             }),
             12 => C::RemoveXattr(RemoveXattr {
                 inode: self.dir_or_inode(),
@@ -464,7 +457,7 @@ impl ChangeGenerator {
     }
 
     /// The inode that a name refers to. Sometimes another one.
-    fn known(&mut self, bench: &Bench, dir: InodeId, name: &Name) -> InodeId {
+    pub(super) fn known(&mut self, bench: &Bench, dir: InodeId, name: &Name) -> InodeId {
         let found = bench.lookup(dir, &name.to_string());
         let guess = self.inode();
         found.ok().filter(|_| self.below(10) > 0).unwrap_or(guess)
@@ -478,9 +471,14 @@ impl ChangeGenerator {
     ) -> C {
         let (dir, name) = (self.dir(), self.name());
         let of = self.known(bench, dir, &name);
+        let stamp = Some(self.stamp(bench, of));
         let target = match self.below(4) {
-            0 => PublishTarget::Version { dir, name, of },
-            1 => PublishTarget::Content { dir, name, of },
+            0 => PublishTarget::Version {
+                dir,
+                name,
+                of,
+                content: stamp,
+            },
             _ => PublishTarget::Name {
                 dir,
                 name,
@@ -630,6 +628,7 @@ impl ChangeGenerator {
             }),
             _ if self.below(3) == 0 => C::SettleTrees(SettleTrees {
                 reported: vec![(self.dir(), Time(self.number()))],
+                ..SettleTrees::default()
             }),
             _ => C::GarbageErased(GarbageErased {
                 erased: self.erased(),

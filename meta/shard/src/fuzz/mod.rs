@@ -1,6 +1,7 @@
 //! Applies random changes in random order. No change may panic or break an invariant.
 
 mod generator;
+mod versions;
 
 use std::collections::BTreeMap;
 
@@ -44,6 +45,12 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             offset: generator.number(),
             limit,
             cookie: Some(Cookie(0)),
+            version: Some(generator.inode()),
+        },
+        Q::TestLock {
+            file: inode,
+            client: 0,
+            wanted: generator.range(),
         },
         Q::Directory { dir },
         Q::Snapshots {
@@ -120,7 +127,8 @@ fn directories(bench: &Bench) -> BTreeMap<InodeId, ShardReply> {
         let names = names.into_iter().map(|entry| LeasedName {
             name: entry.name,
             inode: entry.dentry.inode,
-            created: entry.dentry.created,
+            // A commit that leaves an old version changes this time without ending leases.
+            created: Time(0),
         });
         let lease = Lease {
             id: 1,
@@ -131,6 +139,16 @@ fn directories(bench: &Bench) -> BTreeMap<InodeId, ShardReply> {
         Some((dir, ShardReply::Leased(Some(lease))))
     });
     seen.collect()
+}
+
+/// What a change may alter. The end of a draft at its deadline depends on the terms.
+fn touched_by(change: &C, bench: &Bench) -> Touched {
+    if let C::DestroyTransient(destroy) = change
+        && let Ok(Some(terms)) = crate::draft_terms(ShardId(0), &bench.store, destroy.file)
+    {
+        return Touched::One(terms.place.dir);
+    }
+    Touched::by(change)
 }
 
 /// Leases depend on this: a change must name each directory that it alters.
@@ -160,6 +178,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
     for counter in 1..3 {
         bench.create_directory(&format!("d{counter}"), counter);
     }
+    bench.create_file("a");
     let mut seen = directories(&bench);
     for (at, seed) in seeds.iter().enumerate() {
         let mut generator = ChangeGenerator::new(*seed, &bench, &files);
@@ -168,7 +187,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         }
         let change = generator.change(&bench);
         let kind = change.kind();
-        let touched = Touched::by(&change);
+        let touched = touched_by(&change, &bench);
         let answer = if generator.below(10) == 0 {
             let command = ShardCommand {
                 change,

@@ -37,6 +37,8 @@ pub(super) enum AuditStage {
     Services { from: Vec<u8> },
     /// The lists of extents that share blocks.
     Sharers { from: Vec<u8> },
+    /// The lists of drafts.
+    Drafts { from: Vec<u8> },
     /// The audit is complete.
     End,
 }

@@ -8,6 +8,7 @@ use eggs_proto::{
     BlockServiceId, BlockState, Extent, ExtentBlock, ExtentBody, INLINE_BYTES_MAX, InodeId,
 };
 
+use super::cursor::InodeStability;
 use super::tally::{InodeTally, blocks_on_disk};
 use super::walk::AuditWalk;
 use crate::keys;
@@ -22,7 +23,7 @@ impl AuditWalk<'_> {
     pub(super) fn extent(
         &mut self,
         (file, record): (InodeId, Option<&InodeRecord>),
-        tally: &mut InodeTally,
+        (tally, stability): (&mut InodeTally, InodeStability),
         key: &[u8],
         value: &[u8],
     ) -> Result<(), Fault> {
@@ -30,7 +31,9 @@ impl AuditWalk<'_> {
         let record_of_extent: ExtentRecord = from_bytes(value)?;
         let extent = &record_of_extent.extent;
         self.spend(BLOCK_BYTES * (1 + blocks_on_disk(extent)));
-        if offset != tally.end || extent.offset != offset {
+        // The extents of an earlier page may belong to replaced content.
+        let has_gap = offset != tally.end && stability == InodeStability::Unchanged;
+        if has_gap || extent.offset != offset {
             let detail = format!("at byte {offset}, {} expected", tally.end);
             self.find(Finding::new(FindingCode::ExtentGap, detail).of_inode(file));
         }
@@ -43,7 +46,7 @@ impl AuditWalk<'_> {
             self.find(Finding::new(FindingCode::ExtentMalformed, detail).of_inode(file));
         }
         let linked = record.is_some_and(|record| match record {
-            InodeRecord::File(file) => file.lifecycle.is_linked(),
+            InodeRecord::File(file) => file.lifecycle.is_linked() || file.draft().is_some(),
             InodeRecord::Directory(_) => false,
         });
         if linked && !extent.is_certified() {
@@ -115,6 +118,7 @@ impl AuditWalk<'_> {
     ) -> Result<(), Fault> {
         let repair = || RepairStep::Shard(ShardRepair::File { file: id });
         self.judge_content(id, &file.content, tally);
+        self.judge_draft(id, file)?;
         if let FileLifecycle::Transient(transient) = &file.lifecycle {
             let (kept, found) = (transient.pending_extents, tally.pending);
             if kept != found {
@@ -213,8 +217,8 @@ fn is_well_formed(record: &ExtentRecord) -> bool {
         }
         ExtentBody::Blocks { layout, blocks, .. } => {
             let services: BTreeSet<BlockServiceId> = present(extent).map(|b| b.service).collect();
-            let is_whole = layout.fits(extent.size);
-            (is_whole || (record.group.is_some() && layout.holds(extent.size)))
+            // An extent that was cut keeps its layout.
+            layout.holds(extent.size)
                 && blocks.len() == layout.scheme.blocks()
                 && services.len() == present(extent).count()
                 && services.len() >= layout.scheme.blocks_min()

@@ -97,7 +97,7 @@ impl AuditWalk<'_> {
         })?;
         Ok(match rest {
             Some(from) => AuditStage::Sharers { from },
-            None => AuditStage::End,
+            None => AuditStage::Drafts { from: Vec::new() },
         })
     }
 }

@@ -15,6 +15,7 @@
 //! pages.
 
 mod cursor;
+mod drafts;
 mod extents;
 mod indexes;
 mod inode;

@@ -61,7 +61,7 @@ impl AuditWalk<'_> {
             let cache_owner = CacheOwner { dir, hash };
             self.check_cached(cache_owner, &name, &record, found.as_ref());
         }
-        self.holds(tally, inode, ReferenceKind::Current)?;
+        self.holds(tally, (dir, inode), ReferenceKind::Current)?;
         self.page.claims.push(Claim {
             inode,
             owner: OwnerKey::Current {
@@ -92,7 +92,7 @@ impl AuditWalk<'_> {
             self.check_inode(dir, &key.name, record.inode)?;
         }
         if record.owned {
-            self.holds(tally, record.inode, ReferenceKind::Old)?;
+            self.holds(tally, (dir, record.inode), ReferenceKind::Old)?;
         }
         self.page.claims.push(Claim {
             inode: record.inode,

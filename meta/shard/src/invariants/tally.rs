@@ -34,6 +34,8 @@ pub(crate) struct InodeTally {
     pub(crate) direct: TreeTotals,
     /// The number of names and owned snapshots that refer to children.
     pub(crate) references: u64,
+    /// The number of names and owned snapshots whose file does not list the directory as a holder.
+    pub(crate) unheld: u64,
     /// Sums in the child records, and the number of names and snapshots there.
     pub(crate) children: TreeTotals,
     pub(crate) recorded: u64,

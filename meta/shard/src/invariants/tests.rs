@@ -766,6 +766,8 @@ fn an_extent_is_shared_with_those_in_its_list() {
             cookie,
             offset: 0,
             from: big,
+            version: big,
+            from_cookie: None,
             start: 0,
             end: u64::MAX,
         });

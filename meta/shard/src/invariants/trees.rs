@@ -22,7 +22,7 @@ impl AuditWalk<'_> {
     pub(super) fn holds(
         &self,
         tally: &mut InodeTally,
-        inode: InodeId,
+        (dir, inode): (InodeId, InodeId),
         holding: ReferenceKind,
     ) -> Result<(), Fault> {
         let mut each = one(inode);
@@ -30,6 +30,14 @@ impl AuditWalk<'_> {
             tally.references += 1;
         } else if let Some(record) = self.read.inode(inode)? {
             each = each.plus(bytes_of(&record));
+            if let InodeRecord::File(file) = &record {
+                let holder = file.holders.of(dir);
+                let names = match holding {
+                    ReferenceKind::Current => holder.current,
+                    ReferenceKind::Old => holder.old,
+                };
+                tally.unheld += u64::from(names == 0);
+            }
         }
         let sums = match holding {
             ReferenceKind::Current => &mut tally.direct.current,
@@ -65,16 +73,21 @@ impl AuditWalk<'_> {
                 let found = TreeRecord {
                     direct: tally.direct,
                     children: tally.children,
+                    ..kept
                 };
                 (found, tally.references)
             }
             Some(InodeRecord::File(_)) | None => (TreeRecord::default(), 0),
         };
-        if kept == found && tally.recorded == references {
+        let unheld = match record {
+            Some(InodeRecord::Directory(_)) => tally.unheld,
+            Some(InodeRecord::File(_)) | None => 0,
+        };
+        if kept.sums() == found.sums() && tally.recorded == references && unheld == 0 {
             return Ok(());
         }
         let detail = format!(
-            "recorded are {} and {} of children, found are {} and {}; {} children are recorded, {references} found",
+            "recorded are {} and {} of children, found are {} and {}; {} children are recorded, {references} found; {unheld} files do not know the directory",
             kept.direct, kept.children, found.direct, found.children, tally.recorded,
         );
         let mut finding = Finding::new(FindingCode::TreeSums, detail).of_inode(dir);

@@ -60,6 +60,7 @@ impl<'a> AuditWalk<'a> {
                 AuditStage::Garbage { from } => self.garbage(from)?,
                 AuditStage::Services { from } => self.services(from)?,
                 AuditStage::Sharers { from } => self.sharers(from)?,
+                AuditStage::Drafts { from } => self.drafts(from)?,
                 AuditStage::End => {
                     self.compare_sums(cursor.began)?;
                     return Ok((self.page, None));

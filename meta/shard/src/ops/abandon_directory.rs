@@ -20,7 +20,8 @@ impl Operation for AbandonDirectory {
         if record.made_by != Some(self.transaction) {
             return Err(Refusal::Changed.into());
         }
-        if record.entries + record.placeholders + record.reserved + record.snapshots > 0 {
+        let names = record.entries + record.placeholders + record.reserved + record.snapshots;
+        if names > 0 || !state.read().drafts(self.dir)?.is_empty() {
             return Err(Refusal::NotEmpty.into());
         }
         state.remove_inode(self.dir)?;

@@ -1,4 +1,4 @@
-//! Starts the repair of missing, lost or damaged blocks of a linked file.
+//! Starts the repair of missing, lost or damaged blocks of a linked file or a draft.
 //!
 //! The new blocks belong to a separate transient file. If the repair stops, that file expires like
 //! any other. The damaged file stays unchanged until [`finish_heal`](super::finish_heal).
@@ -22,7 +22,7 @@ use crate::HealingServices;
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::placement::relocation::{BlockRelocation, blocks_at};
 use crate::prepare::{PrepareContext, check_exclude, services_of};
-use crate::records::{CommonAttributes, ExtentRecord, FileLifecycle, TransientState};
+use crate::records::{CommonAttributes, ExtentRecord, TransientState};
 use crate::result::OpResult;
 use crate::state::{OpenTransient, ShardState, StateReader};
 
@@ -117,7 +117,7 @@ impl Operation for BeginHeal {
 
 type BlocksBody = (StorageClass, ExtentLayout, Vec<ExtentBlock>);
 
-/// The extent to repair. Refuses files that are not linked, and extents that another repair has
+/// The extent to repair. Refuses files that are neither linked nor drafts, and extents that have
 /// changed.
 pub(super) fn open(
     state: &ShardState<'_>,
@@ -129,9 +129,8 @@ pub(super) fn open(
         return Err(InvalidArgument::List.into());
     }
     let file = state.read().file(target.file)?;
-    match file.lifecycle {
-        FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => {}
-        FileLifecycle::Transient(_) => return Err(Refusal::Changed.into()),
+    if !file.lifecycle.is_linked() && file.draft().is_none() {
+        return Err(Refusal::Changed.into());
     }
     let record = state.read().extent(target.file, target.offset)?;
     let record = record.ok_or(Refusal::Changed)?;
@@ -199,6 +198,7 @@ fn begin(
             note: format!("healing of {}", target.file),
             pending_extents: 0,
             reserves: None,
+            draft: None,
         },
     })
 }

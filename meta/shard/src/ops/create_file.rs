@@ -26,6 +26,8 @@ impl Operation for CreateFile {
             content: keep(state, inode, self.content)?,
             lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(dir.cache_owner(&self.name)),
+            lineage: None,
+            holders: crate::records::FileHolders::default(),
         };
         let cached = CachedAttributes::of(&record);
         state.put_fresh_inode(inode, &InodeRecord::File(record));

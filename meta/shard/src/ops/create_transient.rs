@@ -1,7 +1,7 @@
-//! Creates a transient file, on the shard of the directory where the client will link it.
+//! Creates a transient file, on the shard of its future name, or of the file that gets its content.
 
 use eggs_proto::shard::{CreateTransient, NewTransient};
-use eggs_proto::{Cookie, InodeKind, TRANSIENT_MS};
+use eggs_proto::{Cookie, InodeKind, Refusal, TRANSIENT_MS};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::prepare::PrepareContext;
@@ -35,7 +35,11 @@ pub(crate) fn begin(
     request: CreateTransient,
     cookie: Cookie,
 ) -> OpResult<OpenTransient> {
-    state.read().directory(request.dir)?.accepts_entries()?;
+    if request.dir.shard() == state.shard {
+        state.read().directory(request.dir)?.accepts_entries()?;
+    } else if !request.dir.is_directory() {
+        return Err(Refusal::NotDirectory.into());
+    }
     Ok(OpenTransient {
         attributes: CommonAttributes::new(&request.attributes, state.now)?,
         id: state.fresh_inode(InodeKind::File),
@@ -48,6 +52,7 @@ pub(crate) fn begin(
             note: shorten(request.note),
             pending_extents: 0,
             reserves: None,
+            draft: None,
         },
     })
 }
@@ -79,12 +84,12 @@ mod tests {
     }
 
     #[test]
-    fn a_transient_file_is_on_the_shard_of_a_directory_that_exists() {
+    fn a_transient_file_needs_a_directory_that_may_exist() {
         let mut bench = Bench::new();
         let missing = directory_id(ShardId(0), 9);
         assert_eq!(create(&mut bench, missing, 0), Err(Refusal::NotFound));
         let foreign = directory_id(ShardId(9), 9);
-        assert_eq!(create(&mut bench, foreign, 0), Err(Refusal::WrongShard));
+        assert!(create(&mut bench, foreign, 0).is_ok());
         let file = bench.create_file("f");
         assert_eq!(create(&mut bench, file, 0), Err(Refusal::NotDirectory));
         let mode = Err(Refusal::Invalid(InvalidArgument::Mode));

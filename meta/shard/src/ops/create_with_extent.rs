@@ -102,9 +102,9 @@ mod tests {
         odd.checksums.pop();
         let sizes = Err(Refusal::BadExtent(ExtentProblem::Sizes));
         assert_eq!(bench.change(create(ROOT, odd)), sizes);
-        let elsewhere = directory_id(ShardId(9), 1);
-        let wrong = bench.change(create(elsewhere, new_extent()));
-        assert_eq!(wrong, Err(Refusal::WrongShard));
+        let missing = directory_id(ShardId(0), 1);
+        let wrong = bench.change(create(missing, new_extent()));
+        assert_eq!(wrong, Err(Refusal::NotFound));
         bench.map = map_of(4);
         let full = bench.change(create(ROOT, new_extent()));
         assert!(matches!(full, Err(Refusal::NoSpace { .. })));

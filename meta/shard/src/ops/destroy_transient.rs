@@ -1,8 +1,10 @@
 //! Destroys an expired transient file. Each request removes a limited number of extents, from the
 //! end, so that the rest stays contiguous. The last request removes the inode. A repeat succeeds.
+//!
+//! A draft is not destroyed: it ends as its terms say.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{DestroyTransient, JobProgress};
+use eggs_proto::shard::{DestroyTransient, DraftFate, DraftTerms, JobProgress};
 use eggs_proto::{InodeId, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
@@ -28,8 +30,16 @@ impl Operation for DestroyTransient {
         let FileLifecycle::Transient(transient) = &mut file.lifecycle else {
             return Err(Refusal::NotTransient.into());
         };
+        if transient.draft.is_some() && transient.cookie.is_none() {
+            return Err(Refusal::NeedsCoordinator.into());
+        }
         if state.now < transient.deadline && !planted(Bug::DestroyWithoutDeadline) {
             return Err(Refusal::Changed.into()); // the client has extended the deadline meanwhile
+        }
+        if let Some(terms) = transient.draft.take()
+            && !planted(Bug::DraftDestroyed)
+        {
+            return end_draft(state, (self.file, file), &terms);
         }
         transient.cookie = None;
         state.free_reserved(self.file, transient)?;
@@ -41,6 +51,22 @@ impl Operation for DestroyTransient {
         }
         Ok(JobProgress { finished })
     }
+}
+
+/// Ends a draft whose owner is silent. The job is not finished if the draft is abandoned now.
+fn end_draft(
+    state: &mut ShardState<'_>,
+    (id, file): (InodeId, FileRecord),
+    terms: &DraftTerms,
+) -> OpResult<JobProgress> {
+    let fate = match terms.at_deadline {
+        DraftFate::Show if state.obstacle(id, terms)?.is_none() => DraftFate::Show,
+        DraftFate::Show | DraftFate::SetAside => DraftFate::SetAside,
+    };
+    let ended = state.end_draft((id, file), terms, fate)?;
+    Ok(JobProgress {
+        finished: ended.away != Some(id),
+    })
 }
 
 /// Removes the last extents. Returns true if none is left.

@@ -33,6 +33,9 @@ impl Operation for DetachDirectory {
         if record.entries + record.reserved > 0 && !planted(Bug::DetachIgnoresEntries) {
             return Err(Refusal::NotEmpty.into());
         }
+        if !state.read().drafts(self.dir)?.is_empty() {
+            return Err(Refusal::NotEmpty.into());
+        }
         if record.placeholders > 0 {
             return Err(Refusal::Locked.into()); // another transaction is about to create an entry
         }

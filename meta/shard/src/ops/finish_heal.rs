@@ -247,6 +247,8 @@ mod tests {
             cookie: copy.1,
             offset: 0,
             from: file,
+            version: file,
+            from_cookie: None,
             start: 0,
             end: u64::MAX,
         });

@@ -16,10 +16,10 @@ impl Operation for LockDentry {
     const CALLER: PeerRole = PeerRole::Server;
     const GROWTH: Growth = Growth::Grows;
 
-    /// The source of a rename goes away.
+    /// The source of a rename goes away, and a draft that is set aside exists already.
     fn growth(&self) -> Growth {
         match self.purpose {
-            LockPurpose::Source { .. } => Growth::Finishes,
+            LockPurpose::Source { .. } | LockPurpose::SetAside => Growth::Finishes,
             LockPurpose::Link { .. } | LockPurpose::Target { .. } => Self::GROWTH,
         }
     }
@@ -39,6 +39,12 @@ impl Operation for LockDentry {
         let purpose = match self.purpose {
             LockPurpose::Source { expected } | LockPurpose::Link { expected } => {
                 check_source(inode, expected)?
+            }
+            LockPurpose::SetAside => {
+                if inode.is_none() {
+                    dir.record.accepts_entries()?;
+                }
+                LockedFor::Target
             }
             LockPurpose::Target { replace, kind } => {
                 if inode.is_none() {
@@ -90,6 +96,7 @@ const fn moves_away(purpose: LockPurpose) -> bool {
             ..
         } => true,
         LockPurpose::Link { .. }
+        | LockPurpose::SetAside
         | LockPurpose::Target {
             replace: Replace::Never | Replace::Files,
             ..

@@ -2,68 +2,32 @@
 //!
 //! A refusal leaves the state unchanged. The client can send the same proofs again.
 
-use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{LastContent, NewDentry, Publish, PublishTarget, Replace};
-use eggs_proto::{
-    CERTIFY_EXTENTS_MAX, Extent, ExtentBody, ExtentProblem, FILL_EXTENTS_MAX, InodeId, InodeKind,
-    InvalidArgument, Name, Refusal, Time,
-};
+use eggs_proto::shard::{NewDentry, Publish, PublishTarget, Replace};
+use eggs_proto::{ContentStamp, InodeId, Name, Refusal};
 
-use super::add_inline::check_size;
-use super::certify_extent::{certify, verify};
-use crate::CheckedProof;
+use super::last_content::{LastProofs, complete, growth, verify_last};
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::prepare::PrepareContext;
-use crate::records::{CommonAttributes, FileContent, FileLifecycle, InodeRecord, WHOLE_BYTES_MAX};
+use crate::records::{CommonAttributes, FileContent};
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, OpenTransient, ShardState, StateReader};
 
-/// A name with the inode that it must refer to.
-struct ExpectedEntry {
-    dir: InodeId,
-    name: Name,
-    of: InodeId,
-}
-
 impl Operation for Publish {
-    /// One list per extent with proofs, in the order of the request.
-    type Decision = Option<Vec<Vec<CheckedProof>>>;
+    type Decision = LastProofs;
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Grows;
 
-    /// Proofs complete blocks that are written.
     fn growth(&self) -> Growth {
-        match self.content {
-            LastContent::Inline(_) => Self::GROWTH,
-            LastContent::Proofs(_) => Growth::Finishes,
-        }
+        growth(&self.content)
     }
 
-    fn prepare(
-        &self,
-        read: StateReader<'_>,
-        context: &PrepareContext<'_>,
-    ) -> OpResult<Self::Decision> {
-        let extents = match &self.content {
-            LastContent::Inline(_) => return Ok(None),
-            LastContent::Proofs(extents) => extents,
-        };
-        if extents.len() > CERTIFY_EXTENTS_MAX {
-            return Err(InvalidArgument::List.into());
-        }
-        let each = extents
-            .iter()
-            .map(|extent| verify(read, context, self.file, extent.offset, &extent.proofs));
-        Ok(Some(each.collect::<OpResult<_>>()?))
+    fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<LastProofs> {
+        verify_last(read, context, self.file, &self.content)
     }
 
-    fn apply(self, state: &mut ShardState<'_>, proved: Self::Decision) -> OpResult<NewDentry> {
+    fn apply(self, state: &mut ShardState<'_>, proved: LastProofs) -> OpResult<NewDentry> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
-        let content = finish(state, &mut file, self.content, &proved.unwrap_or_default())?;
-        // Each extent was appended at the end, so the extents are contiguous.
-        if file.transient.pending_extents > 0 {
-            return Err(Refusal::NotCertified.into());
-        }
+        let content = complete(state, &mut file, self.content, proved)?;
         file.attributes = CommonAttributes::published(&self.attributes, self.ctime, state.now)?;
         state.free_reserved(file.id, &mut file.transient)?;
         match self.target {
@@ -71,53 +35,16 @@ impl Operation for Publish {
                 let dir = OpenDirectory::open_attached(state, dir)?;
                 enter(state, file, content, (dir, &name, replace))
             }
-            PublishTarget::Version { dir, name, of } => {
+            PublishTarget::Version {
+                dir,
+                name,
+                of,
+                content: expected,
+            } => {
                 let dir = OpenDirectory::open_attached(state, dir)?;
-                check_version(state, &dir, &name, of)?;
+                check_version(state, &dir, &name, (of, expected))?;
                 enter(state, file, content, (dir, &name, Replace::Files))
             }
-            PublishTarget::Content { dir, name, of } => {
-                fill(state, file, content, &ExpectedEntry { dir, name, of })
-            }
-        }
-    }
-}
-
-/// Adds the last content: an inline extent, or proofs.
-fn finish(
-    state: &mut ShardState<'_>,
-    file: &mut OpenTransient,
-    content: LastContent,
-    proved: &[Vec<CheckedProof>],
-) -> OpResult<FileContent> {
-    match content {
-        LastContent::Proofs(extents) => {
-            if extents.len() > CERTIFY_EXTENTS_MAX {
-                return Err(InvalidArgument::List.into());
-            }
-            if extents.len() != proved.len() {
-                return Err(InvalidArgument::Encoding.into());
-            }
-            for (extent, proofs) in extents.iter().zip(proved) {
-                certify(state, file, extent.offset, proofs)?;
-            }
-            Ok(file.extents())
-        }
-        LastContent::Inline(_) if file.size > 0 => Err(ExtentProblem::NotAtEnd.into()),
-        LastContent::Inline(bytes) if bytes.len() <= WHOLE_BYTES_MAX => {
-            Ok(FileContent::Whole(bytes))
-        }
-        LastContent::Inline(bytes) => {
-            check_size(bytes.len())?;
-            let extent = Extent {
-                offset: 0,
-                size: bytes.len() as u64,
-                body: ExtentBody::Inline(bytes),
-            };
-            let mtime = file.attributes.mtime;
-            file.append(state, extent, Time(0))?;
-            file.attributes.mtime = mtime;
-            Ok(file.extents())
         }
     }
 }
@@ -146,75 +73,33 @@ fn check_version(
     state: &ShardState<'_>,
     dir: &OpenDirectory,
     name: &Name,
-    of: InodeId,
+    (of, expected): (InodeId, Option<ContentStamp>),
 ) -> OpResult<()> {
     let (_, current) = dir.get_unlocked(state, name)?;
-    if current == of {
-        Ok(())
-    } else {
-        Err(Refusal::Changed.into())
-    }
-}
-
-/// Moves the content of the transient file into an empty file. The empty file keeps its names and
-/// extended attributes.
-fn fill(
-    state: &mut ShardState<'_>,
-    file: OpenTransient,
-    content: FileContent,
-    ExpectedEntry { dir, name, of }: &ExpectedEntry,
-) -> OpResult<NewDentry> {
-    let open = OpenDirectory::open(state, *dir)?;
-    check_version(state, &open, name, *of)?;
-    if of.shard() != state.shard {
-        return Err(Refusal::CrossDirectory.into());
-    }
-    if of.kind() != InodeKind::File {
-        return Err(InvalidArgument::Kind.into());
-    }
-    let mut target = state.read().file(*of)?;
-    if target.size() > 0 && !planted(Bug::FilledTwice) {
+    if current != of {
         return Err(Refusal::Changed.into());
     }
-    // Other directories count its size, too.
-    if let FileLifecycle::CrossLinked { .. } = target.lifecycle {
-        return Err(Refusal::CrossDirectory.into());
+    if let Some(expected) = expected
+        && of.shard() == state.shard
+        && state.read().file(of)?.stamp(of) != expected
+    {
+        return Err(Refusal::Changed.into());
     }
-    let extents = state
-        .read()
-        .extents_until(file.id, u64::MAX, FILL_EXTENTS_MAX + 1)?;
-    if extents.len() > FILL_EXTENTS_MAX {
-        return Err(Refusal::Unsupported.into());
-    }
-    for record in &extents {
-        state.remove_extent(file.id, record.extent.offset)?;
-        state.put_extent(*of, record)?;
-    }
-    state.remove_inode(file.id)?;
-    let before = InodeRecord::File(target.clone());
-    target.content = content;
-    target.attributes = CommonAttributes {
-        created: target.attributes.created,
-        ..file.attributes
-    };
-    let links = target.links();
-    let after = InodeRecord::File(target);
-    state.put_over(*of, Some(&before), &after)?;
-    state.refill(*dir, (&before, &after), links)?;
-    Ok(NewDentry {
-        inode: *of,
-        created: state.now,
-    })
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use eggs_machine::StoreRead as _;
     use eggs_proto::hello::PeerRole;
-    use eggs_proto::shard::{AddName, CreateFile, ExtentProofs, PlacedBlock, ShardChange};
-    use eggs_proto::{Cookie, FileTime, INLINE_BYTES_MAX, MacTag, NewAttributes, TRANSIENT_MS};
+    use eggs_proto::shard::{CreateFile, ExtentProofs, LastContent, PlacedBlock, ShardChange};
+    use eggs_proto::{
+        CERTIFY_EXTENTS_MAX, Cookie, ExtentProblem, FileTime, INLINE_BYTES_MAX, InvalidArgument,
+        MacTag, NewAttributes, TRANSIENT_MS,
+    };
 
     use super::*;
+    use crate::records::WHOLE_BYTES_MAX;
     use crate::testing::{Bench, EXTENT_SIZE, NEW, ROOT, name, proofs};
 
     type Open = (InodeId, Cookie);
@@ -255,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_published_file_is_visible_and_immutable() {
+    fn a_published_file_is_visible_and_takes_no_extents() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
@@ -428,15 +313,20 @@ mod tests {
     fn of_two_next_versions_the_second_is_refused() {
         let mut bench = Bench::new();
         let of = bench.create_big_file("a");
-        let version = |text| PublishTarget::Version {
+        let stamp = bench.stat(of).unwrap().content();
+        let sized = |text, size| PublishTarget::Version {
             dir: ROOT,
             name: name(text),
             of,
+            content: Some(ContentStamp { size, ..stamp }),
         };
+        let version = |text| sized(text, stamp.size);
         let content = || LastContent::Inline(vec![1]);
         let (first, second) = (bench.create_transient(), bench.create_transient());
         let missing = bench.publish_as(first, content(), version("b"));
         assert_eq!(missing, Err(Refusal::NotFound));
+        let shorter = bench.publish_as(first, content(), sized("a", 1));
+        assert_eq!(shorter, Err(Refusal::Changed));
         assert_eq!(
             bench.publish_as(first, content(), version("a")),
             Ok(first.0)
@@ -445,48 +335,5 @@ mod tests {
         assert_eq!(late, Err(Refusal::Changed));
         assert_eq!(bench.lookup(ROOT, "a"), Ok(first.0));
         assert!(bench.snapshots(ROOT)[0].owned);
-    }
-
-    #[test]
-    fn an_empty_file_is_filled_once_and_stays_the_same() {
-        let mut bench = Bench::new();
-        let of = {
-            let file = bench.create_transient();
-            bench.link(file, "a").unwrap()
-        };
-        let add = AddName {
-            dir: ROOT,
-            source: name("a"),
-            name: name("b"),
-            file: of,
-            over: None,
-        };
-        bench.change(add).unwrap();
-        let before = bench.stat(of).unwrap();
-        let target = |text| PublishTarget::Content {
-            dir: ROOT,
-            name: name(text),
-            of,
-        };
-        let (file, [first, second]) = two_extents(&mut bench);
-        let last = LastContent::Proofs(vec![
-            at(0, proofs(&first, 6)),
-            at(EXTENT_SIZE, proofs(&second, 6)),
-        ]);
-        assert_eq!(bench.publish_as(file, last, target("b")), Ok(of));
-        for text in ["a", "b"] {
-            let listed = bench.listed(text).unwrap();
-            let attributes = listed.attributes.unwrap();
-            assert_eq!((listed.inode, attributes.size), (of, 2 * EXTENT_SIZE));
-            assert_eq!((attributes.created, attributes.links), (before.created, 2));
-        }
-        assert_eq!(bench.extents(of).len(), 2);
-        assert_eq!(bench.stat(file.0), Err(Refusal::NotFound));
-        assert_eq!((bench.usage().files, bench.usage().transients), (1, 0));
-        let late = bench.create_transient();
-        let refused = bench.publish_as(late, LastContent::Inline(vec![1]), target("a"));
-        assert_eq!(refused, Err(Refusal::Changed));
-        let refused = bench.publish_as(late, LastContent::Inline(Vec::new()), target("c"));
-        assert_eq!(refused, Err(Refusal::NotFound));
     }
 }

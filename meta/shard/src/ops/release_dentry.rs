@@ -5,11 +5,11 @@
 //! replaced. It does not own one that is moved or exchanged, because that inode has another name.
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{ReleaseAction, ReleaseDentry};
-use eggs_proto::{Name, ReferenceId};
+use eggs_proto::shard::{ReleaseAction, ReleaseDentry, SnapshotKey};
+use eggs_proto::{InvalidArgument, Name, ReferenceId};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::{DentryRecord, DentryTarget, LockedFor};
+use crate::records::{DentryRecord, DentryTarget, LockedFor, SnapshotRecord};
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, ShardState, SnapshotOwnership};
 
@@ -70,6 +70,31 @@ impl Operation for ReleaseDentry {
                 let target = state.take_reference(file, reference)?;
                 dir.enter_target(state, &self.name, target)?;
                 dir.close(state)?;
+            }
+            ReleaseAction::SetAside { file } => {
+                if file.is_directory() || file.shard() == state.shard {
+                    return Err(InvalidArgument::Kind.into());
+                }
+                let unlocked = DentryRecord {
+                    lock: None,
+                    ..dentry
+                };
+                let stays = dentry.target != DentryTarget::Placeholder;
+                dir.set(state, &self.name, stays.then_some(unlocked))?;
+                let key = SnapshotKey {
+                    hash: self.name.hash_in(self.dir),
+                    name: self.name,
+                    created: state.now,
+                };
+                let snapshot = SnapshotRecord {
+                    inode: file,
+                    removed: state.now,
+                    owned: true,
+                    collecting: false,
+                    reference: None,
+                };
+                dir.set_snapshot(state, &key, Some(snapshot))?;
+                dir.close_untouched(state)?;
             }
             ReleaseAction::KeepLinked => {
                 let reference = ReferenceId::of_source(self.transaction);

@@ -1,4 +1,5 @@
-//! Settles reported totals. A directory that has changed since its report stays dirty.
+//! Records what a round of reports has achieved. An inode that has changed since its report stays
+//! dirty.
 
 use eggs_proto::shard::SettleTrees;
 use eggs_proto::{InvalidArgument, LIST_ENTRIES_MAX};
@@ -13,11 +14,19 @@ impl Operation for SettleTrees {
     const GROWTH: Growth = Growth::Finishes;
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
-        if self.reported.len() > LIST_ENTRIES_MAX as usize {
+        let lengths = [self.reported.len(), self.left.len(), self.watched.len()];
+        if lengths.iter().any(|n| *n > LIST_ENTRIES_MAX as usize) {
             return Err(InvalidArgument::List.into());
         }
-        for (dir, version) in &self.reported {
-            state.settle_tree(*dir, *version)?;
+        for (wanted, report) in &self.watched {
+            state.take_watch(*wanted, report)?;
+        }
+        // This needs the versions of the files, so it comes before they are settled.
+        for left in self.left {
+            state.drop_watcher(left)?;
+        }
+        for (inode, version) in self.reported {
+            state.settle_tree(inode, version)?;
         }
         Ok(())
     }

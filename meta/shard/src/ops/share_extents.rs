@@ -1,5 +1,5 @@
-//! Appends extents of a published file to a transient one, without storing their blocks again. So a
-//! new version of a file only stores what has changed, and a copy stores no blocks.
+//! Appends extents of a published file or a draft to a transient one, without storing their blocks
+//! again. So a new version of a file only stores what has changed, and a copy stores no blocks.
 
 use std::ops::ControlFlow;
 
@@ -9,7 +9,7 @@ use eggs_proto::{Extent, ExtentBody, PAGE_BYTES, Refusal, SHARE_EXTENTS_MAX, SHA
 
 use crate::keys;
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::{ExtentRecord, FileLifecycle};
+use crate::records::ExtentRecord;
 use crate::result::OpResult;
 use crate::state::{KeyRange, OpenTransient, ShardState, StateReader, visit};
 
@@ -21,9 +21,13 @@ impl Operation for ShareExtents {
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<SharedExtents> {
         let mut file = OpenTransient::open(state, self.file, self.cookie)?;
         file.check_end(self.offset, 0)?;
-        match state.read().file(self.from)?.lifecycle {
-            FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => {}
-            FileLifecycle::Transient(_) => return Err(Refusal::Changed.into()),
+        let source = state.read().file(self.from)?;
+        let is_own_draft = source.draft().is_some()
+            && self.from_cookie.is_some()
+            && self.from_cookie == source.cookie();
+        let is_readable = source.lifecycle.is_linked() || is_own_draft;
+        if !is_readable || source.stamp(self.from).version != self.version {
+            return Err(Refusal::Changed.into());
         }
         let mut end = self.start;
         for record in extents(state.read(), &self)? {
@@ -106,6 +110,8 @@ mod tests {
             cookie,
             offset,
             from,
+            version: from,
+            from_cookie: None,
             start,
             end,
         }))

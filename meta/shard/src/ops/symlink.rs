@@ -42,6 +42,8 @@ impl Operation for CreateSymlink {
             content: FileContent::Target(self.target),
             lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(dir.cache_owner(&self.name)),
+            lineage: None,
+            holders: crate::records::FileHolders::default(),
         };
         let cached = CachedAttributes::of(&record);
         let inode = state.fresh_inode(InodeKind::Symlink);

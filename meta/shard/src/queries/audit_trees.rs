@@ -80,11 +80,7 @@ fn reported_tree(
             "inode {dir} is stored as another kind"
         )));
     };
-    let waits = read
-        .store
-        .get(keys::TREE_DIRTY, &keys::inode(dir))?
-        .is_some();
-    if waits || dir == InodeId::ROOT {
+    if read.dirty_since(dir)?.is_some() || dir == InodeId::ROOT {
         return Ok(None);
     }
     Ok(Some(ReportedTree {

@@ -1,12 +1,15 @@
 //! Lists extents of a file, beginning with the one at an offset.
 //!
-//! Only servers and clients with the cookie can read a transient file.
+//! Only servers and clients with the cookie can read a transient file. The right to read a file
+//! covers its earlier versions.
 
 use std::ops::ControlFlow;
 
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::ShardReply;
-use eggs_proto::{Cookie, Extent, ExtentBody, InodeId, InvalidArgument, Refusal};
+use eggs_proto::{
+    ContentStamp, Cookie, Extent, ExtentBody, InodeId, InvalidArgument, Refusal, Time,
+};
 
 use super::page::ReplyPage;
 use crate::keys;
@@ -20,17 +23,26 @@ use eggs_machine::from_bytes;
 pub(crate) struct ReadRight {
     pub(crate) origin: PeerRole,
     pub(crate) cookie: Option<Cookie>,
+    /// Replaced content that is not kept can be read until its deadline.
+    pub(crate) now: Time,
 }
 
 pub(crate) fn answer(
     read: StateReader<'_>,
-    id: InodeId,
+    (id, version): (InodeId, Option<InodeId>),
     offset: u64,
     limit: u32,
     right: ReadRight,
 ) -> OpReply {
     let file = read.file(id)?;
     check_right(&file, right)?;
+    let version = version.unwrap_or(file.stamp(id).version);
+    let (id, file) = if version == file.stamp(id).version {
+        (id, file)
+    } else {
+        read.find_version((id, file), version, right.now)?
+    };
+    let size = file.size();
     let mut page = ReplyPage::new(limit);
     match file.content {
         FileContent::Extents { .. } => fill(&mut page, read, id, offset)?,
@@ -40,6 +52,7 @@ pub(crate) fn answer(
     Ok(ShardReply::Extents {
         extents: page.entries,
         more: page.more,
+        content: ContentStamp { version, size },
     })
 }
 

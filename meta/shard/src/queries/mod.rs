@@ -11,6 +11,7 @@ mod page;
 pub(crate) mod read_link;
 pub(crate) mod snapshots;
 pub(crate) mod stat;
+pub(crate) mod test_lock;
 pub(crate) mod tree;
 pub(crate) mod usage;
 pub(crate) mod visit_garbage;

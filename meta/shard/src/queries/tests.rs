@@ -170,9 +170,10 @@ fn extents_are_found_from_any_byte() {
             offset,
             limit,
             cookie,
+            version: None,
         };
         match bench.query_as(origin, &query) {
-            Ok(ShardReply::Extents { extents, more }) => {
+            Ok(ShardReply::Extents { extents, more, .. }) => {
                 let offsets: Vec<u64> = extents.iter().map(|extent| extent.offset).collect();
                 Ok((offsets, more))
             }
@@ -220,9 +221,14 @@ fn content_that_is_kept_with_the_inode_is_shown_as_an_extent() {
             offset,
             limit: 0, // counts as 1
             cookie: None,
+            version: None,
         };
-        let more = false;
-        let answer = Ok(ShardReply::Extents { extents, more });
+        let (more, content) = (false, bench.stat(file).unwrap().content());
+        let answer = Ok(ShardReply::Extents {
+            extents,
+            more,
+            content,
+        });
         assert_eq!(bench.query(&query), answer, "from {offset}");
     }
 }
@@ -247,6 +253,7 @@ fn extents_are_asked_of_files_only() {
             offset: 0,
             limit: 1,
             cookie: None,
+            version: None,
         };
         assert_eq!(bench.query(&query), Err(refusal));
     }

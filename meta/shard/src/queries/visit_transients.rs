@@ -30,7 +30,8 @@ pub(crate) fn answer(
         |key, _| {
             let (_, file) = keys::parse_transient(key)?;
             let info = describe(read, file)?;
-            let bytes = ENTRY_BYTES + info.note.len();
+            let name = info.draft.as_ref().map(|place| place.name.as_bytes().len());
+            let bytes = ENTRY_BYTES + info.note.len() + name.unwrap_or(0);
             Ok::<_, OpError>(page.add(info, bytes))
         },
     )?;
@@ -55,5 +56,6 @@ fn describe(read: StateReader<'_>, id: InodeId) -> Result<TransientInfo, Fault> 
         deadline: transient.deadline,
         size,
         note: transient.note,
+        draft: transient.draft.map(|terms| terms.place),
     })
 }

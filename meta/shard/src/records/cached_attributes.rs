@@ -49,6 +49,7 @@ pub(super) struct CachedForm {
     size: u64,
     physical_bytes: u64,
     links: u32,
+    version: Option<InodeId>,
     mode: u32,
     uid: u32,
     gid: u32,
@@ -64,6 +65,7 @@ impl CachedForm {
             size: cached.size_and_links.size,
             physical_bytes: cached.size_and_links.physical_bytes,
             links: cached.size_and_links.links,
+            version: cached.size_and_links.version,
             mode: common.mode,
             uid: common.uid,
             gid: common.gid,
@@ -79,6 +81,7 @@ impl CachedForm {
                 size: self.size,
                 physical_bytes: self.physical_bytes,
                 links: self.links,
+                version: self.version,
             },
             attributes: self.times.read(self.mode, self.uid, self.gid, created),
         }

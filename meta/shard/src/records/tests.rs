@@ -43,6 +43,8 @@ fn inodes() {
             content,
             lifecycle,
             cache_owner: None,
+            lineage: None,
+            holders: crate::records::FileHolders::default(),
         })
     };
     let extents = FileContent::Extents {
@@ -58,20 +60,21 @@ fn inodes() {
             dir: DIR,
             name: Name::new("r").unwrap(),
         }),
+        draft: None,
     });
     check(
         &file(transient, extents),
-        expect!["0100a40301020c0503150007080009010a016e0b018184808080808004017200"],
+        expect!["0200a40301020c0503150007080009010a016e0b01818480808080800401720000000000"],
     );
     let linked = FileLifecycle::NAMED;
     check(
         &file(linked, FileContent::Target(b"t".to_vec())),
-        expect!["0100a40301020c05031501017401010100"],
+        expect!["0200a40301020c05031501017401010100000000"],
     );
     let linked = FileLifecycle::NAMED;
     check(
         &file(linked, FileContent::Whole(b"w".to_vec())),
-        expect!["0100a40301020c05031502017701010100"],
+        expect!["0200a40301020c05031502017701010100000000"],
     );
     let mut directory = DirectoryRecord::new(COMMON, InodeId::ROOT, Some(TransactionId(12)));
     directory.policies.push(Policy::Inline(InlinePolicy {
@@ -80,7 +83,7 @@ fn inodes() {
     directory.status = DirectoryStatus::Removed(TransactionId(14));
     check(
         &InodeRecord::Directory(directory),
-        expect!["0101a40301020c050315808080808080800401040d00000000010c020e"],
+        expect!["0201a40301020c050315808080808080800401040d00000000010c020e"],
     );
 }
 
@@ -95,13 +98,13 @@ fn names() {
         }),
         cached: None,
     };
-    check(&dentry, expect!["010181848080808080040101020200"]);
+    check(&dentry, expect!["020181848080808080040101020200"]);
     let reserved = DentryRecord {
         target: DentryTarget::Writer(FILE),
         lock: None,
         ..dentry
     };
-    check(&reserved, expect!["01028186808080808008010000"]);
+    check(&reserved, expect!["02028186808080808008010000"]);
     let cache_owner = |created, time| {
         let attributes = CommonAttributes {
             created: FileTime(time),
@@ -119,6 +122,7 @@ fn names() {
                     size: 100,
                     physical_bytes: 0,
                     links: 2,
+                    version: None,
                 },
                 attributes,
             }),
@@ -126,7 +130,7 @@ fn names() {
     };
     check(
         &cache_owner(Time(1), 1_000_000),
-        expect!["01018186808080808008010001640002a4030102000200fef685ffffffffffff01"],
+        expect!["0201818680808080800801000164000200a4030102000200fef685ffffffffffff01"],
     );
     // Times as far from each other as they can be.
     for created in [Time(0), Time(u64::MAX)] {
@@ -153,7 +157,7 @@ fn names() {
         lock: None,
         cached: None,
     };
-    check(&dentry, expect!["0103818680808080800805010000"]);
+    check(&dentry, expect!["0203818680808080800805010000"]);
     let reference = ReferenceRecord {
         named: true,
         since: Time(1),
@@ -220,8 +224,9 @@ fn trees() {
     let tree = crate::state::TreeRecord {
         direct: totals,
         children: eggs_proto::tree::TreeTotals::default(),
+        changed: Time(4),
     };
-    check(&tree, expect!["01010203ac02050607ac020000000000000000"]);
+    check(&tree, expect!["01010203ac02050607ac02000000000000000004"]);
     let child = crate::state::TreeChild {
         current: 1,
         old: 2,

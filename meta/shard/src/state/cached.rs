@@ -86,8 +86,7 @@ impl ShardState<'_> {
         self.rewrite(cache_owner, id, Some(now))
     }
 
-    /// Replaces the attributes in a dentry, if it still exists. Scanning for it is fine here,
-    /// because files rarely change.
+    /// Replaces the attributes in a dentry, if it still exists. The scan covers one name hash.
     fn rewrite(
         &mut self,
         cache_owner: CacheOwner,

@@ -4,11 +4,14 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, ScanDirection, from_bytes};
-use eggs_proto::{BlockServiceId, Extent, ExtentBlock, ExtentBody, InodeId};
+use eggs_proto::{
+    BlockServiceId, COMMIT_EXTENTS_MAX, Extent, ExtentBlock, ExtentBody, InodeId, Refusal,
+};
 
 use super::{KeyRange, ShardState, StateReader, visit};
 use crate::keys;
-use crate::records::{BlockCount, ExtentRecord};
+use crate::records::{BlockCount, ExtentRecord, FileRecord};
+use crate::result::OpResult;
 
 impl StateReader<'_> {
     /// The extent that begins at an offset.
@@ -38,6 +41,34 @@ impl StateReader<'_> {
             Ok(ControlFlow::Continue(()))
         })?;
         Ok(found)
+    }
+
+    /// All extents of a file, the last one first. Refuses more than one change may move.
+    pub(crate) fn all_extents(self, file: InodeId) -> OpResult<Vec<ExtentRecord>> {
+        let extents = self.extents_until(file, u64::MAX, COMMIT_EXTENTS_MAX + 1)?;
+        if extents.len() > COMMIT_EXTENTS_MAX {
+            return Err(Refusal::Unsupported.into());
+        }
+        Ok(extents)
+    }
+
+    /// Returns true if one change may move all extents of a file.
+    pub(crate) fn can_move(self, id: InodeId, file: &FileRecord) -> Result<bool, Fault> {
+        if file.size() <= COMMIT_EXTENTS_MAX as u64 {
+            return Ok(true);
+        }
+        let prefix = keys::inode(id);
+        let range = KeyRange::prefix(keys::EXTENTS, &prefix, prefix.to_vec());
+        let mut count = 0;
+        visit(self.store, &range, |_, _| {
+            count += 1;
+            Ok::<_, Fault>(if count > COMMIT_EXTENTS_MAX {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            })
+        })?;
+        Ok(count <= COMMIT_EXTENTS_MAX)
     }
 }
 
@@ -89,6 +120,39 @@ impl ShardState<'_> {
         Ok(())
     }
 
+    /// Moves all extents of a file to the end of another one, which is at `start`. Returns them.
+    pub(crate) fn move_extents(
+        &mut self,
+        from: InodeId,
+        (to, start): (InodeId, u64),
+    ) -> OpResult<Vec<ExtentRecord>> {
+        let mut records = self.read().all_extents(from)?;
+        let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
+        for record in &mut records {
+            for service in services(&record.extent) {
+                *blocks.entry(service).or_default() += 1;
+            }
+            self.recount_extent(from, Some(record), None);
+            self.list_sharer(from, Some(record), None);
+            let key = keys::extent(from, record.extent.offset);
+            self.store.delete(keys::EXTENTS, &key);
+            record.extent.offset = record.extent.offset.saturating_add(start);
+            self.recount_extent(to, None, Some(record));
+            self.list_sharer(to, None, Some(record));
+            self.put(
+                keys::EXTENTS,
+                &keys::extent(to, record.extent.offset),
+                record,
+            );
+        }
+        self.count_blocks(
+            from,
+            blocks.iter().map(|(service, count)| (*service, -count)),
+        )?;
+        self.count_blocks(to, blocks)?;
+        Ok(records)
+    }
+
     fn index(
         &mut self,
         file: InodeId,
@@ -101,6 +165,14 @@ impl ShardState<'_> {
                 *difference.entry(service).or_default() += weight;
             }
         }
+        self.count_blocks(file, difference)
+    }
+
+    fn count_blocks(
+        &mut self,
+        file: InodeId,
+        difference: impl IntoIterator<Item = (BlockServiceId, i64)>,
+    ) -> Result<(), Fault> {
         for (service, change) in difference {
             if change == 0 {
                 continue;

@@ -1,9 +1,10 @@
-//! Inodes, with the usage counters and the index of deadlines.
+//! Inodes, with the usage counters and the indexes of deadlines and drafts.
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, from_bytes};
 use eggs_proto::{InodeId, Refusal};
 
+use super::holders::with_stored_holders;
 use super::{ShardState, StateReader};
 use crate::keys;
 use crate::records::{DirectoryRecord, FileLifecycle, FileRecord, InodeRecord, ShardCounters};
@@ -80,13 +81,13 @@ impl ShardState<'_> {
         self.put_over(id, old.as_ref(), record)
     }
 
-    /// Writes a new inode. The caller knows that it does not exist yet.
+    /// Writes a new inode that is no draft. The caller knows that it does not exist yet.
     pub(crate) fn put_fresh_inode(&mut self, id: InodeId, record: &InodeRecord) {
         self.write_inode(id, None, record);
     }
 
     /// Writes an inode over the record that the caller has read. Also updates the dentry that
-    /// caches its attributes.
+    /// caches its attributes, and the totals of the directories that count it.
     pub(crate) fn put_over(
         &mut self,
         id: InodeId,
@@ -94,6 +95,8 @@ impl ShardState<'_> {
         record: &InodeRecord,
     ) -> Result<(), Fault> {
         self.write_inode(id, old, record);
+        self.list_draft(id, old, Some(record))?;
+        self.update_holders(id, old, record)?;
         self.update_cached(id, old, record)
     }
 
@@ -103,7 +106,8 @@ impl ShardState<'_> {
             assert!(matches!(&there, Ok(there) if there.as_ref() == old), "{id}");
         }
         self.account(id, old, Some(record));
-        self.put(keys::INODES, &keys::inode(id), record);
+        let record = with_stored_holders(old, record);
+        self.put(keys::INODES, &keys::inode(id), &*record);
     }
 
     /// Writes a file or symlink.
@@ -124,6 +128,7 @@ impl ShardState<'_> {
     pub(crate) fn remove_inode(&mut self, id: InodeId) -> Result<(), Fault> {
         let old = self.read().inode(id)?;
         self.account(id, old.as_ref(), None);
+        self.list_draft(id, old.as_ref(), None)?;
         self.remove_xattrs(id)?;
         self.store.delete(keys::INODES, &keys::inode(id));
         Ok(())

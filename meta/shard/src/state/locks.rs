@@ -1,27 +1,49 @@
-//! The rows of advisory locks.
+//! The rows of advisory locks. Files share [`BUCKETS`] rows.
 
 use eggs_machine::Fault;
+use eggs_proto::shard::LockRange;
+use eggs_proto::{InodeId, Time};
 
 use super::{ShardState, StateReader};
 use crate::keys;
-use crate::records::{LockBucket, NameLock};
+use crate::records::{ClientLocks, LockBucket};
+
+/// Part of the stored format.
+const BUCKETS: u64 = 4096;
+
+fn key_of(file: InodeId) -> [u8; 2] {
+    keys::lock_bucket((file.counter() % BUCKETS) as u16)
+}
 
 impl StateReader<'_> {
-    /// The locks of a row. Some may have expired.
-    pub(crate) fn locks(self, bucket: u16) -> Result<Vec<NameLock>, Fault> {
-        let row = self.get(keys::LOCKS, &keys::lock_bucket(bucket))?;
+    /// The locks in the row of a file. Some may be of other files, or may have expired.
+    pub(crate) fn locks(self, file: InodeId) -> Result<Vec<ClientLocks>, Fault> {
+        let row = self.get(keys::LOCKS, &key_of(file))?;
         Ok(row.map_or_else(Vec::new, |LockBucket(locks)| locks))
+    }
+
+    /// A lock of another client that conflicts with one of the wanted ones.
+    pub(crate) fn lock_conflict(
+        self,
+        (file, client): (InodeId, u64),
+        wanted: &[LockRange],
+        now: Time,
+    ) -> Result<Option<LockRange>, Fault> {
+        let row = self.locks(file)?.into_iter();
+        Ok(row
+            .filter(|held| held.file == file && held.client != client && now < held.deadline)
+            .flat_map(|held| held.ranges)
+            .find(|held| wanted.iter().any(|range| range.conflicts_with(held))))
     }
 }
 
 impl ShardState<'_> {
-    /// Replaces the locks of a row.
-    pub(crate) fn put_locks(&mut self, bucket: u16, locks: Vec<NameLock>) {
-        let key = keys::lock_bucket(bucket);
+    /// Replaces the locks in the row of a file.
+    pub(crate) fn put_locks(&mut self, file: InodeId, locks: Vec<ClientLocks>) {
         if locks.is_empty() {
-            self.store.delete(keys::LOCKS, &key);
+            self.store.delete(keys::LOCKS, &key_of(file));
         } else {
-            self.put(keys::LOCKS, &key, &LockBucket(locks));
+            self.put(keys::LOCKS, &key_of(file), &LockBucket(locks));
         }
     }
 }

@@ -3,8 +3,12 @@
 
 mod blocks;
 mod cached;
+mod content;
 mod directory;
+mod draft_index;
+mod drafts;
 mod extents;
+mod holders;
 mod inodes;
 mod links;
 mod locks;
@@ -17,6 +21,7 @@ mod scan;
 mod sharers;
 mod transient;
 mod trees;
+mod versions;
 mod xattrs;
 
 use eggs_machine::bugs::{Bug, impurity, planted};
@@ -28,8 +33,11 @@ use crate::records::ShardCounters;
 
 pub(crate) use blocks::block_facts;
 pub(crate) use cached::FormerCacheOwner;
+pub(crate) use content::ArrivingContent;
 pub(crate) use directory::{NameOccupant, OpenDirectory, SnapshotOwnership};
+pub(crate) use draft_index::{DraftList, listings};
 pub(crate) use extents::services;
+pub(crate) use holders::{has_reports, totals_of_file};
 pub(crate) use inodes::add;
 pub(crate) use links::References;
 pub(crate) use recount::RunningRecount;
@@ -38,6 +46,7 @@ pub(crate) use recount::{RecountPosition, ShardRecount};
 pub(crate) use scan::{KeyRange, visit};
 pub(crate) use transient::OpenTransient;
 pub(crate) use trees::{NameCounts, TreeChild, TreeDirty, TreeRecord, bytes_of, one};
+pub(crate) use versions::{OldContent, Replacement};
 
 /// Read access to the state.
 #[derive(Clone, Copy)]

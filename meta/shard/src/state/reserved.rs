@@ -12,7 +12,8 @@ use crate::records::{FileLifecycle, InodeRecord, ReservedName, TransientState};
 use crate::result::{OpError, OpResult};
 
 impl StateReader<'_> {
-    /// The deadline of a transient file, or `None` if it has not reserved this name.
+    /// When the reservation of a name by a transient file ends; `None` if there is none. A draft
+    /// keeps the name also after its deadline.
     pub(crate) fn reserves(
         self,
         file: InodeId,
@@ -26,11 +27,11 @@ impl StateReader<'_> {
             return Ok(None);
         };
         let has = |reserved: &ReservedName| reserved.dir == dir && reserved.name == *name;
-        Ok(transient
-            .reserves
-            .as_ref()
-            .is_some_and(has)
-            .then_some(transient.deadline))
+        let end = match transient.draft {
+            Some(_) => Time(u64::MAX),
+            None => transient.deadline,
+        };
+        Ok(transient.reserves.as_ref().is_some_and(has).then_some(end))
     }
 }
 

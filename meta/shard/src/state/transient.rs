@@ -36,7 +36,7 @@ impl OpenTransient {
         Ok(file)
     }
 
-    /// Opens a file, expired or not.
+    /// Opens a file, expired or not. Refuses drafts.
     pub(crate) fn open_expired(
         read: StateReader<'_>,
         id: InodeId,
@@ -48,6 +48,9 @@ impl OpenTransient {
         };
         if transient.cookie != Some(cookie) {
             return Err(Refusal::BadCookie.into());
+        }
+        if transient.draft.is_some() {
+            return Err(Refusal::NotTransient.into());
         }
         let transient = transient.clone();
         match (id.kind(), &file.content) {
@@ -134,6 +137,8 @@ impl OpenTransient {
             content: self.extents(),
             lifecycle: FileLifecycle::Transient(self.transient),
             cache_owner: None,
+            lineage: None,
+            holders: crate::records::FileHolders::default(),
         };
         Ok(state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?)
     }
@@ -150,6 +155,8 @@ impl OpenTransient {
             content,
             lifecycle: FileLifecycle::NAMED,
             cache_owner: Some(cache_owner),
+            lineage: None,
+            holders: crate::records::FileHolders::default(),
         };
         let cached = CachedAttributes::of(&file);
         state.put_over(self.id, self.stored.as_ref(), &InodeRecord::File(file))?;

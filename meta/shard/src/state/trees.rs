@@ -5,9 +5,9 @@
 //! another shard.
 //!
 //! A child directory reports its total to its parent after a change. The table `tree_dirty` lists
-//! pending reports, and `tree_wanted` lists files of other shards whose size is missing. The leader
-//! works through both ([`crate::trees`]). So each level above sees a change a little later, and
-//! many quick changes as one.
+//! pending reports, and `tree_wanted` lists files of other shards that are not watched yet. The
+//! leader works through both ([`crate::trees`]). So each level above sees a change a little later,
+//! and many quick changes as one.
 //!
 //! **Invariant:** a directory's total is the sum of its direct sums and its child records. Each
 //! change updates it.
@@ -15,11 +15,10 @@
 //! **Invariant:** a child record exists exactly while a dentry or owned snapshot of the directory
 //! refers to the child.
 //!
-//! **Invariant:** once no directory is dirty and no size is missing, each total equals that of the
-//! tree below.
+//! **Invariant:** once no inode is dirty and no file is wanted, each total equals that of the tree
+//! below.
 //!
-//! The size of a linked file changes only once: when an empty file gets its content
-//! ([`ShardState::refill`]). A file with several names counts once per name.
+//! A file with several names counts once per name. [`super::holders`] follows changes of its size.
 
 use std::collections::BTreeMap;
 
@@ -41,6 +40,8 @@ pub struct TreeRecord {
     pub(crate) direct: TreeTotals,
     /// Sums of the child records.
     pub(crate) children: TreeTotals,
+    /// Log time of the last change. It shows an audit that changes have cancelled each other.
+    pub(crate) changed: Time,
 }
 
 /// What a directory knows about a child.
@@ -58,7 +59,7 @@ pub struct TreeChild {
     pub(crate) counted: Option<CountedNames>,
 }
 
-/// The time since which a directory's total differs from the last report.
+/// The time since which a total differs from the last report, or since which a file is wanted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TreeDirty(pub(crate) Time);
 
@@ -82,6 +83,10 @@ pub(crate) struct NameCounts {
 impl TreeRecord {
     pub(crate) const fn total(&self) -> TreeTotals {
         self.direct.plus(self.children)
+    }
+
+    pub(crate) const fn sums(&self) -> (TreeTotals, TreeTotals) {
+        (self.direct, self.children)
     }
 }
 
@@ -139,7 +144,7 @@ pub(crate) fn bytes_of(record: &InodeRecord) -> TreeSums {
         InodeRecord::Directory(_) => TreeSums::default(),
         InodeRecord::File(file) => TreeSums {
             bytes: file.content_bytes(),
-            physical_bytes: u128::from(file.physical_bytes()),
+            physical_bytes: u128::from(file.physical_bytes().saturating_sub(file.shared_bytes())),
             ..TreeSums::default()
         },
     }
@@ -172,6 +177,12 @@ impl StateReader<'_> {
         self.get(keys::TREE_CHILDREN, &keys::tree_child(dir, child))
     }
 
+    /// The version of the pending report of a directory or file.
+    pub(crate) fn dirty_since(self, inode: InodeId) -> Result<Option<Time>, Fault> {
+        let dirty = self.get(keys::TREE_DIRTY, &keys::inode(inode))?;
+        Ok(dirty.map(|TreeDirty(since)| since))
+    }
+
     /// Returns true if the directory needs a child record for the inode, because this shard cannot
     /// count it.
     pub(crate) fn is_child(self, inode: InodeId) -> bool {
@@ -201,34 +212,13 @@ impl ShardState<'_> {
             let mut each = one(*inode);
             if self.read().is_child(*inode) {
                 self.apply_child_counts(&mut tree, dir, (*inode, *change))?;
-            } else if let Some(record) = self.read().inode(*inode)? {
-                each = each.plus(bytes_of(&record));
+            } else {
+                each = each.plus(self.count_in_holder((dir, *inode), *change)?);
             }
             tree.direct.current = times(tree.direct.current, each, change.current);
             tree.direct.old = times(tree.direct.old, each, change.old);
         }
         self.put_tree(dir, (before, tree))
-    }
-
-    /// Updates the sums of a directory after an empty file in it got its content. `names` dentries
-    /// refer to the file.
-    pub(crate) fn refill(
-        &mut self,
-        dir: InodeId,
-        (before, after): (&InodeRecord, &InodeRecord),
-        names: u32,
-    ) -> Result<(), Fault> {
-        let tree = self.read().tree(dir)?;
-        let mut now = tree;
-        for _ in 0..names {
-            let current = now.direct.current.minus(bytes_of(before));
-            now.direct.current = current.plus(bytes_of(after));
-        }
-        self.put_tree(dir, (tree, now))?;
-        if self.recounts(dir) {
-            self.begin_recount_of_directory(dir); // the recount may have passed some of the names
-        }
-        Ok(())
     }
 
     fn apply_child_counts(
@@ -239,11 +229,6 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         let known = self.read().tree_child(dir, child)?;
         let mut record = known.unwrap_or_default();
-        // A wrong count never refuses a change. An audit finds it.
-        let added = |count: u32, change: i64| {
-            let sum = i64::from(count).saturating_add(change);
-            sum.clamp(0, i64::from(u32::MAX)) as u32
-        };
         let before = record;
         record.current = added(record.current, change.current);
         record.old = added(record.old, change.old);
@@ -255,8 +240,8 @@ impl ShardState<'_> {
         }
         if !record.stands() {
             self.store.delete(keys::TREE_WANTED, &key);
-        } else if !before.stands() && !child.is_directory() {
-            self.store.put(keys::TREE_WANTED, &key, &[]);
+        } else if !before.stands() {
+            self.want_file(dir, child);
         }
         let (before, after) = (before.adds(child), record.adds(child));
         tree.children = tree.children.minus(before).plus(after);
@@ -269,13 +254,18 @@ impl ShardState<'_> {
         dir: InodeId,
         (before, after): (TreeRecord, TreeRecord),
     ) -> Result<(), Fault> {
-        if before == after {
+        if before.sums() == after.sums() {
             return Ok(());
         }
-        if after == TreeRecord::default() {
+        if after.sums() == TreeRecord::default().sums() {
             self.store.delete(keys::TREES, &keys::inode(dir));
         } else {
-            self.put(keys::TREES, &keys::inode(dir), &after);
+            let changed = self.now;
+            self.put(
+                keys::TREES,
+                &keys::inode(dir),
+                &TreeRecord { changed, ..after },
+            );
         }
         if before.total() != after.total() {
             self.mark_tree(dir);
@@ -284,6 +274,7 @@ impl ShardState<'_> {
     }
 
     /// Marks a directory for a report to its parent, because its total or its parent has changed.
+    /// A file reports to its watchers.
     pub(crate) fn mark_tree(&mut self, dir: InodeId) {
         if dir != InodeId::ROOT {
             let since = TreeDirty(self.now);
@@ -293,10 +284,8 @@ impl ShardState<'_> {
 
     /// Settles a report, unless the total has changed since this version.
     pub(crate) fn settle_tree(&mut self, dir: InodeId, version: Time) -> Result<(), Fault> {
-        let key = keys::inode(dir);
-        let known: Option<TreeDirty> = self.read().get(keys::TREE_DIRTY, &key)?;
-        if known == Some(TreeDirty(version)) || planted(Bug::ChangedTotalsSettled) {
-            self.store.delete(keys::TREE_DIRTY, &key);
+        if self.read().dirty_since(dir)? == Some(version) || planted(Bug::ChangedTotalsSettled) {
+            self.store.delete(keys::TREE_DIRTY, &keys::inode(dir));
         }
         Ok(())
     }
@@ -310,7 +299,6 @@ impl ShardState<'_> {
             return Ok(false);
         };
         let key = keys::tree_child(parent, child);
-        self.store.delete(keys::TREE_WANTED, &key);
         if record.version >= report.version && !planted(Bug::OldTotalsTaken) {
             return Ok(true);
         }
@@ -347,21 +335,23 @@ impl ShardState<'_> {
         record.version = Time(0);
         let key = keys::tree_child(dir, child);
         self.put(keys::TREE_CHILDREN, &key, &record);
-        if !child.is_directory() {
-            self.store.put(keys::TREE_WANTED, &key, &[]);
-        }
+        self.want_file(dir, child);
         Ok(())
     }
 }
 
-/// Adds `each` to the sums `count` times. The loop is short, because an inode has few names.
-pub(super) fn times(mut sums: TreeSums, each: TreeSums, count: i64) -> TreeSums {
-    for _ in 0..count.unsigned_abs() {
-        sums = if count < 0 {
-            sums.minus(each)
-        } else {
-            sums.plus(each)
-        };
+/// Changes a number of names. A wrong number never refuses a change; an audit finds it.
+pub(super) fn added(count: u32, change: i64) -> u32 {
+    let sum = i64::from(count).saturating_add(change);
+    sum.clamp(0, i64::from(u32::MAX)) as u32
+}
+
+/// Adds `each` to the sums `count` times.
+pub(super) fn times(sums: TreeSums, each: TreeSums, count: i64) -> TreeSums {
+    let all = multiplied(each, added(0, count.saturating_abs()));
+    if count < 0 {
+        sums.minus(all)
+    } else {
+        sums.plus(all)
     }
-    sums
 }

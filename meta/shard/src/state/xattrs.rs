@@ -56,6 +56,14 @@ impl ShardState<'_> {
         Ok(())
     }
 
+    /// Gives an old version the extended attributes of its file.
+    pub(super) fn copy_xattrs(&mut self, file: InodeId, old: InodeId) -> Result<(), Fault> {
+        for Xattr { name, value } in self.read().xattrs(file)? {
+            self.put(keys::XATTRS, &keys::xattr(old, &name), &XattrRecord(value));
+        }
+        Ok(())
+    }
+
     /// Removes all extended attributes of an inode.
     pub(crate) fn remove_xattrs(&mut self, id: InodeId) -> Result<(), Fault> {
         if planted(Bug::XattrsOutliveInode) {

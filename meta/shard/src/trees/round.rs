@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{ReportTrees, SettleTrees, ShardChange, ShardReply};
-use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
-use eggs_proto::{InodeId, InodeKind, LIST_ENTRIES_MAX, Refusal, ShardId, Time};
+use eggs_proto::shard::{ReportTrees, SettleTrees, ShardChange, ShardReply, WatchFiles};
+use eggs_proto::tree::{FileWatch, TreeReport};
+use eggs_proto::{InodeId, LIST_ENTRIES_MAX, ShardId, Time};
 
 use super::TreeWork;
 use super::references::ReferenceRound;
@@ -19,8 +19,6 @@ const _: () = assert!(ROUND_MAX <= LIST_ENTRIES_MAX as usize);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant)] // executed at once
 pub enum RoundAction {
-    /// Ask for the attributes of these files, in any order: [`RoundEvent::Found`].
-    Stat(Vec<InodeId>),
     /// Change a shard: [`RoundEvent::Changed`].
     Change(ShardId, ShardChange),
     /// The round has ended.
@@ -33,8 +31,6 @@ pub enum RoundAction {
 pub enum RoundEvent {
     /// The round begins.
     Begun,
-    /// The reply for each file, in the order of the request. `None` if its shard did not answer.
-    Found(Vec<Option<Result<ShardReply, Refusal>>>),
     /// The reply of the shard. `None` if it refused the change or did not answer.
     Changed(Option<ShardReply>),
 }
@@ -50,229 +46,247 @@ pub enum RoundResult {
     NoProgress,
 }
 
+/// One request of a round.
+#[derive(Debug)]
+enum RoundRequest {
+    References,
+    Watch(Vec<FileWatch>),
+    Report(Vec<TreeReport>),
+    Settle,
+}
+
 /// One round of reports of a shard.
 ///
-/// **Invariant:** a directory is settled only after its parent has accepted the report. All other
-/// reports stay pending for the next round.
+/// **Invariant:** a directory is settled only after its parent has accepted the report, and a file
+/// only after all its watchers have answered. All other reports stay pending for the next round.
 #[derive(Debug)]
 pub struct ReportRound {
     shard: ShardId,
-    work: TreeWork,
-    /// Pairs of a directory and a file in it whose attributes were requested.
-    asked: Vec<(InodeId, InodeId)>,
-    /// Reports to send, by the shard of the parent.
-    unsent: VecDeque<(ShardId, Vec<TreeReport>)>,
-    /// The reports that the last request contains.
-    sent: Vec<TreeReport>,
-    /// Directories to settle in this shard.
-    unsettled: Vec<(InodeId, Time)>,
-    reports: usize,
-    accepted: usize,
-    /// Files whose size could not be fetched.
-    unknown: usize,
-    settling: bool,
     /// The first part of the round.
     references: ReferenceRound,
-    /// Set when the first part has ended.
-    counts: bool,
+    /// Files to watch, by their shard.
+    unwatched: VecDeque<(ShardId, Vec<FileWatch>)>,
+    /// Reports to send, by the shard of the parent.
+    unsent: VecDeque<(ShardId, Vec<TreeReport>)>,
+    /// The request whose reply comes next.
+    sent: Option<RoundRequest>,
+    /// For each inode, the number of its reports that are still open.
+    open: BTreeMap<InodeId, usize>,
+    /// What this shard has yet to record.
+    unsettled: SettleTrees,
+    progress: bool,
+    /// Whether some work stays pending.
+    incomplete: bool,
 }
 
 impl ReportRound {
     /// Starts a round for the pending work of a shard. The first event is [`RoundEvent::Begun`].
-    pub fn new(shard: ShardId, mut work: TreeWork) -> Self {
-        let references = ReferenceRound::new(shard, std::mem::take(&mut work.references));
+    pub fn new(shard: ShardId, work: TreeWork) -> Self {
+        let mut open = BTreeMap::new();
+        for report in &work.reports {
+            *open.entry(report.child).or_default() += 1;
+        }
         Self {
             shard,
-            work,
-            asked: Vec::new(),
-            unsent: VecDeque::new(),
-            sent: Vec::new(),
-            unsettled: Vec::new(),
-            reports: 0,
-            accepted: 0,
-            unknown: 0,
-            settling: false,
-            references,
-            counts: false,
+            references: ReferenceRound::new(shard, work.references),
+            unwatched: by_shard(work.wanted, |wanted| wanted.file.shard()),
+            unsent: by_shard(work.reports, |report| report.parent.shard()),
+            sent: None,
+            open,
+            unsettled: SettleTrees {
+                reported: work.gone,
+                ..SettleTrees::default()
+            },
+            progress: false,
+            incomplete: work.more,
         }
     }
 
     /// Decides what to do after an event.
     pub fn next(&mut self, event: RoundEvent) -> RoundAction {
-        if !self.counts {
-            if let RoundEvent::Changed(reply) = &event {
-                self.references.changed(reply.is_some());
+        if let (RoundEvent::Changed(reply), Some(sent)) = (event, self.sent.take()) {
+            match sent {
+                RoundRequest::References => self.references.changed(reply.is_some()),
+                RoundRequest::Watch(wanted) => self.take_watched(&wanted, reply),
+                RoundRequest::Report(reports) => self.take_answers(&reports, reply),
+                RoundRequest::Settle => self.incomplete |= reply.is_none(),
             }
-            if let Some((target, change)) = self.references.next() {
-                return RoundAction::Change(target, change);
-            }
-            self.counts = true;
-            return self.begin();
         }
-        match event {
-            RoundEvent::Begun => self.begin(),
-            RoundEvent::Found(replies) => {
-                let asked = std::mem::take(&mut self.asked);
-                let files = asked.len();
-                let found = asked.into_iter().zip(replies).filter_map(|(pair, reply)| {
-                    let (bytes, physical_bytes) = size_of(reply?)?;
-                    Some(report_of_file(pair, bytes, physical_bytes))
-                });
-                let found: Vec<_> = found.collect();
-                if !planted(Bug::UnknownSizeForgotten) {
-                    self.unknown = files - found.len();
-                }
-                self.work.reports.extend(found);
-                self.report()
+        match self.next_request() {
+            Some((request, target, change)) => {
+                self.sent = Some(request);
+                RoundAction::Change(target, change)
             }
-            RoundEvent::Changed(None) if self.settling => self.end(SettleResult::Failed),
-            RoundEvent::Changed(reply) => {
-                if !self.settling {
-                    self.take_reply(reply);
-                }
-                self.send()
-            }
+            None => RoundAction::End(self.result()),
         }
     }
 
-    fn begin(&mut self) -> RoundAction {
-        if self.work.is_empty() {
-            return self.end(SettleResult::Settled);
+    fn next_request(&mut self) -> Option<(RoundRequest, ShardId, ShardChange)> {
+        if let Some((target, change)) = self.references.next() {
+            return Some((RoundRequest::References, target, change));
         }
-        self.unsettled = std::mem::take(&mut self.work.gone);
-        // Symlink targets count as metadata.
-        let wanted = std::mem::take(&mut self.work.wanted).into_iter();
-        let (links, files): (Vec<_>, Vec<_>) =
-            wanted.partition(|(_, file)| file.kind() == InodeKind::Symlink);
-        let links = links.into_iter().map(|pair| report_of_file(pair, 0, 0));
-        self.work.reports.extend(links);
-        if files.is_empty() {
-            return self.report();
+        if let Some((target, wanted)) = self.unwatched.pop_front() {
+            let files = wanted.iter().map(|wanted| (wanted.dir, wanted.file));
+            let files = files.collect();
+            let change = WatchFiles { files }.into();
+            return Some((RoundRequest::Watch(wanted), target, change));
         }
-        self.asked = files;
-        RoundAction::Stat(self.asked.iter().map(|(_, file)| *file).collect())
-    }
-
-    /// Sends all reports to the shards of the parents.
-    fn report(&mut self) -> RoundAction {
-        let reports = std::mem::take(&mut self.work.reports);
-        self.reports = reports.len();
-        let mut by_shard: BTreeMap<ShardId, Vec<TreeReport>> = BTreeMap::new();
-        for report in reports {
-            let target = report.parent.shard();
-            by_shard.entry(target).or_default().push(report);
-        }
-        for (target, reports) in by_shard {
-            let parts = reports.chunks(ROUND_MAX).map(<[_]>::to_vec);
-            self.unsent.extend(parts.map(|part| (target, part)));
-        }
-        self.send()
-    }
-
-    /// Sends the next reports, or else settles the accepted ones.
-    fn send(&mut self) -> RoundAction {
         if let Some((target, reports)) = self.unsent.pop_front() {
-            self.sent.clone_from(&reports);
-            return RoundAction::Change(target, ReportTrees { reports }.into());
+            let request = RoundRequest::Report(reports.clone());
+            return Some((request, target, ReportTrees { reports }.into()));
         }
-        self.settling = true;
-        if self.unsettled.is_empty() {
-            return self.end(SettleResult::Settled);
+        let mut settle = SettleTrees {
+            watched: take_some(&mut self.unsettled.watched),
+            left: take_some(&mut self.unsettled.left),
+            reported: Vec::new(),
+        };
+        // A settled file drops no more watchers.
+        if self.unsettled.left.is_empty() {
+            settle.reported = take_some(&mut self.unsettled.reported);
         }
-        let rest = self
-            .unsettled
-            .split_off(self.unsettled.len().min(ROUND_MAX));
-        let reported = std::mem::replace(&mut self.unsettled, rest);
-        RoundAction::Change(self.shard, SettleTrees { reported }.into())
+        let needed = settle != SettleTrees::default();
+        needed.then(|| (RoundRequest::Settle, self.shard, settle.into()))
+    }
+
+    /// Notes the first reports of files that are watched now.
+    fn take_watched(&mut self, wanted: &[FileWatch], reply: Option<ShardReply>) {
+        let Some(ShardReply::Watched(reports)) = reply else {
+            self.incomplete |= !planted(Bug::UnknownSizeForgotten);
+            return;
+        };
+        self.progress = true;
+        let since = wanted.iter().map(|wanted| wanted.version);
+        self.unsettled.watched.extend(since.zip(reports));
     }
 
     /// Notes which of the sent reports were accepted.
-    fn take_reply(&mut self, reply: Option<ShardReply>) {
-        let sent = std::mem::take(&mut self.sent);
+    fn take_answers(&mut self, sent: &[TreeReport], reply: Option<ShardReply>) {
         let taken = match reply {
             Some(ShardReply::TreesTaken(taken)) => taken,
             None if planted(Bug::LostReportSettled) => vec![true; sent.len()],
             Some(_) | None => Vec::new(), // repeated later
         };
-        for (report, _) in sent.iter().zip(taken).filter(|(_, taken)| *taken) {
-            self.accepted += 1;
-            if report.child.is_directory() {
-                self.unsettled.push((report.child, report.version));
+        for (report, taken) in sent.iter().zip(taken) {
+            if !taken {
+                if report.child.is_directory() {
+                    continue; // it is being moved
+                }
+                self.unsettled.left.push(FileWatch {
+                    dir: report.parent,
+                    file: report.child,
+                    version: report.version,
+                });
+            }
+            self.answered(report.child, report.version);
+        }
+    }
+
+    fn answered(&mut self, child: InodeId, version: Time) {
+        self.progress = true;
+        match self.open.get_mut(&child) {
+            Some(open) if *open > 1 => *open -= 1,
+            Some(_) | None => {
+                self.open.remove(&child);
+                self.unsettled.reported.push((child, version));
             }
         }
     }
 
-    fn end(&self, settled: SettleResult) -> RoundAction {
-        let complete = self.accepted == self.reports
-            && self.unknown == 0
-            && !self.references.incomplete
-            && !self.work.more;
-        RoundAction::End(if complete && settled == SettleResult::Settled {
+    fn result(&self) -> RoundResult {
+        if self.open.is_empty() && !self.incomplete && !self.references.incomplete {
             RoundResult::Done
-        } else if self.accepted == 0 {
-            RoundResult::NoProgress
-        } else {
+        } else if self.progress {
             RoundResult::Progress
-        })
+        } else {
+            RoundResult::NoProgress
+        }
     }
 }
 
-/// Whether the shard has recorded the accepted reports.
-#[derive(PartialEq, Eq)]
-enum SettleResult {
-    Settled,
-    Failed,
+/// Groups items into requests of at most [`ROUND_MAX`], each for one shard.
+fn by_shard<T: Clone>(items: Vec<T>, shard: impl Fn(&T) -> ShardId) -> VecDeque<(ShardId, Vec<T>)> {
+    let mut groups: BTreeMap<ShardId, Vec<T>> = BTreeMap::new();
+    for item in items {
+        groups.entry(shard(&item)).or_default().push(item);
+    }
+    let mut requests = VecDeque::new();
+    for (target, items) in groups {
+        requests.extend(items.chunks(ROUND_MAX).map(|part| (target, part.to_vec())));
+    }
+    requests
 }
 
-/// Size and physical size of a file, in bytes; `None` if they are not known.
-fn size_of(reply: Result<ShardReply, Refusal>) -> Option<(u64, u64)> {
-    match reply {
-        Ok(ShardReply::Attributes(found)) => Some((found.size, found.physical_bytes)),
-        // The file is being destroyed, and its snapshot will follow.
-        Err(Refusal::NotFound) => Some((0, 0)),
-        Ok(_) | Err(_) => None,
-    }
-}
-
-/// A linked file does not change, so its report needs only one version.
-fn report_of_file(
-    (parent, child): (InodeId, InodeId),
-    bytes: u64,
-    physical_bytes: u64,
-) -> TreeReport {
-    let current = TreeSums {
-        bytes: u128::from(bytes),
-        physical_bytes: u128::from(physical_bytes),
-        ..TreeSums::default()
-    };
-    TreeReport {
-        parent,
-        child,
-        version: Time(1),
-        totals: TreeTotals {
-            current,
-            old: TreeSums::default(),
-        },
-    }
+/// Takes as many items as fit into one request.
+fn take_some<T>(items: &mut Vec<T>) -> Vec<T> {
+    items.drain(..items.len().min(ROUND_MAX)).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::InodeKind;
+    use eggs_proto::tree::TreeTotals;
+
     use super::*;
+
+    const FILE: InodeId = InodeId::new(InodeKind::File, ShardId(7), 1);
+
+    fn report_to(shard: u8) -> TreeReport {
+        TreeReport {
+            parent: InodeId::new(InodeKind::Directory, ShardId(shard), 5),
+            child: FILE,
+            version: Time(9),
+            totals: TreeTotals::default(),
+        }
+    }
 
     #[test]
     fn a_file_without_a_known_size_is_asked_again() {
         let dir = InodeId::ROOT;
-        let file = InodeId::new(InodeKind::File, ShardId(7), 1);
+        let wanted = FileWatch {
+            dir,
+            file: FILE,
+            version: Time(1),
+        };
         let work = TreeWork {
-            wanted: vec![(dir, file)],
+            wanted: vec![wanted],
             ..TreeWork::default()
         };
-        for reply in [None, Some(Err(Refusal::WrongShard))] {
-            let mut round = ReportRound::new(dir.shard(), work.clone());
-            assert_eq!(round.next(RoundEvent::Begun), RoundAction::Stat(vec![file]));
-            let last = round.next(RoundEvent::Found(vec![reply]));
-            assert_eq!(last, RoundAction::End(RoundResult::NoProgress));
+        let mut round = ReportRound::new(dir.shard(), work);
+        let files = vec![(dir, FILE)];
+        let watch = RoundAction::Change(FILE.shard(), WatchFiles { files }.into());
+        assert_eq!(round.next(RoundEvent::Begun), watch);
+        let last = round.next(RoundEvent::Changed(None));
+        assert_eq!(last, RoundAction::End(RoundResult::NoProgress));
+    }
+
+    #[test]
+    fn a_file_is_settled_after_all_watchers_have_answered() {
+        let answer = |taken| RoundEvent::Changed(Some(ShardReply::TreesTaken(vec![taken])));
+        let left = FileWatch {
+            dir: report_to(1).parent,
+            file: FILE,
+            version: Time(9),
+        };
+        for (second, reported, result) in [
+            (answer(true), vec![(FILE, Time(9))], RoundResult::Done),
+            (RoundEvent::Changed(None), vec![], RoundResult::Progress),
+        ] {
+            let work = TreeWork {
+                reports: vec![report_to(1), report_to(2)],
+                ..TreeWork::default()
+            };
+            let mut round = ReportRound::new(FILE.shard(), work);
+            round.next(RoundEvent::Begun);
+            round.next(answer(false));
+            let settle = SettleTrees {
+                reported,
+                left: vec![left],
+                watched: Vec::new(),
+            };
+            let settle = RoundAction::Change(FILE.shard(), settle.into());
+            assert_eq!(round.next(second), settle);
+            let last = round.next(RoundEvent::Changed(Some(ShardReply::Done)));
+            assert_eq!(last, RoundAction::End(result));
         }
     }
 }

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use eggs_harness::{SeededContent, TestCluster, close, eventually, until};
 use parking_lot::Mutex;
 
@@ -68,13 +68,15 @@ fn write_until(
 /// Everything that was acknowledged is there, whatever is there is whole, and it goes on.
 fn check(cluster: &TestCluster, acknowledged: &Acknowledged) -> Result<()> {
     let acknowledged = acknowledged.lock();
-    let present = eventually(BOUND, || names(cluster))?;
-    for (writer, number) in acknowledged.iter() {
-        assert!(
-            present.contains(&format!("w{writer}-{number}")),
-            "w{writer}-{number} was lost"
-        );
-    }
+    // A file whose mount died just after the close appears at the deadline of its draft.
+    let present = eventually(BOUND, || {
+        let present = names(cluster)?;
+        for (writer, number) in acknowledged.iter() {
+            let name = format!("w{writer}-{number}");
+            ensure!(present.contains(&name), "{name} was lost");
+        }
+        Ok(present)
+    })?;
     for name in &present {
         let (writer, number) = name
             .strip_prefix('w')

@@ -80,14 +80,17 @@ impl Run {
         let reported = reported.filter_map(|(report, taken)| taken.then_some(report));
         let settled = reported.map(|report| (report.child, report.version));
         let reported: Vec<_> = settled.chain(work.gone).collect();
-        self.change(SettleTrees { reported })
+        self.change(SettleTrees {
+            reported,
+            ..SettleTrees::default()
+        })
     }
 
     /// Lets all totals reach the root, and compares them.
     pub fn settle_totals(&mut self) {
         for _ in 0..ROUNDS_MAX {
             if pending(SHARD, &self.cluster.store, 1).unwrap().is_empty() {
-                return compare_totals(&self.cluster, &self.model);
+                return compare_totals(&self.cluster, &self.model, &self.shared);
             }
             assert_eq!(self.report(false), Ok(()));
         }

@@ -2,6 +2,7 @@
 
 use super::{NEW, Outcome, Run, SCHEME, missing_file};
 use crate::cluster::proof_of;
+use crate::compare::stat;
 use crate::operation::Becomes;
 use eggs_model::{Entry, File, Piece, Target};
 use eggs_proto::shard::{
@@ -76,10 +77,6 @@ impl Run {
         if self.unproved.range(range.clone()).count() > eggs_proto::CERTIFY_EXTENTS_MAX {
             return self.prove(file); // more than one request may show
         }
-        let at = match becomes {
-            Becomes::Content { right: true } => self.any_empty_file().unwrap_or(at),
-            Becomes::Content { right: false } | Becomes::File(_) | Becomes::Version { .. } => at,
-        };
         let of = |right| {
             if right {
                 self.stands_for(&at)
@@ -90,7 +87,6 @@ impl Run {
         let target = match becomes {
             Becomes::File(replace) => Target::Name(at, replace),
             Becomes::Version { right } => Target::Version(at.clone(), of(right)),
-            Becomes::Content { right } => Target::Content(at.clone(), of(right)),
         };
         let pending = self.unproved.range(range);
         let certify = pending.map(|((_, offset), blocks)| ExtentProofs {
@@ -106,21 +102,6 @@ impl Run {
         (real, expected)
     }
 
-    fn any_empty_file(&self) -> Option<Entry> {
-        let is_empty = |inode| {
-            let file = self.model.files.get(inode);
-            file.is_some_and(|file| *file == File::Linked(Vec::new()))
-        };
-        self.model.directories.iter().find_map(|(dir, directory)| {
-            let mut entries = directory.entries.iter();
-            let (name, _) = entries.find(|(_, inode)| is_empty(inode))?;
-            Some(Entry {
-                dir: *dir,
-                name: name.clone(),
-            })
-        })
-    }
-
     fn publish(
         &mut self,
         (file, cookie): (InodeId, Cookie),
@@ -131,8 +112,12 @@ impl Run {
             Target::Name(Entry { dir, name }, replace) => {
                 PublishTarget::Name { dir, name, replace }
             }
-            Target::Version(Entry { dir, name }, of) => PublishTarget::Version { dir, name, of },
-            Target::Content(Entry { dir, name }, of) => PublishTarget::Content { dir, name, of },
+            Target::Version(Entry { dir, name }, of) => PublishTarget::Version {
+                dir,
+                name,
+                of,
+                content: None,
+            },
         };
         self.change(C::Publish(Publish {
             file,
@@ -243,6 +228,8 @@ impl Run {
             cookie,
             offset,
             from,
+            version: stat(&self.cluster, from).map_or(from, |stat| stat.version),
+            from_cookie: None,
             start: 0,
             end: u64::MAX,
         }));

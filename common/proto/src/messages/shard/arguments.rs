@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BlockId, BlockServiceId, Checksum, Cookie, ExtentLayout, FileTime, InodeId, MacTag, Name,
-    NameHash, NewAttributes, StorageClass, Time,
+    BlockId, BlockServiceId, Checksum, ContentStamp, Cookie, ExtentLayout, FileTime, InodeId,
+    MacTag, Name, NameHash, NewAttributes, StorageClass, Time,
 };
 
 /// What to do if a name is taken.
@@ -40,6 +40,8 @@ pub enum LockPurpose {
         /// Refuse with `Changed` unless it stands for this file.
         expected: Option<InodeId>,
     },
+    /// It gets another old version. It may exist or not, and it stays as it is.
+    SetAside,
 }
 
 /// How a lock ends.
@@ -64,6 +66,11 @@ pub enum ReleaseAction {
     },
     /// As it was, but the file now has other names.
     KeepLinked,
+    /// As it was, but with another old version. The shard of the file has adopted it first.
+    SetAside {
+        /// The file, of another shard.
+        file: InodeId,
+    },
 }
 
 /// What becomes of a detached directory.
@@ -104,8 +111,12 @@ pub struct ShareExtents {
     pub cookie: Cookie,
     /// Must be the end of the file so far.
     pub offset: u64,
-    /// The published file, of the same shard.
+    /// A published file or a draft, of the same shard.
     pub from: InodeId,
+    /// Refuse with `Changed` unless this is the current version of `from`.
+    pub version: InodeId,
+    /// The cookie of `from`, if it is a draft.
+    pub from_cookie: Option<Cookie>,
     /// Where the first extent begins in `from`.
     pub start: u64,
     /// Where the last one ends in `from`. If that is within an extent in blocks, its beginning is
@@ -169,25 +180,18 @@ pub enum PublishTarget {
         /// What to do if the name is taken. What is replaced becomes a snapshot.
         replace: Replace,
     },
-    /// The next version of a file: refused with `Changed` unless the name stands for `of`, which
-    /// becomes a snapshot.
+    /// A file of its own in place of another one: refused with `Changed` unless the name stands for
+    /// `of`, which becomes a snapshot.
     Version {
         /// A directory of the same shard.
         dir: InodeId,
         /// The name.
         name: Name,
-        /// The version that this one continues.
+        /// The file that this one replaces.
         of: InodeId,
-    },
-    /// The content of an empty file, which keeps its inode and all names. Refused with `Changed`
-    /// unless the name stands for `of` and it is empty. At most `FILL_EXTENTS_MAX` extents.
-    Content {
-        /// A directory of the same shard.
-        dir: InodeId,
-        /// The name.
-        name: Name,
-        /// The empty file. The transient file is gone afterwards.
-        of: InodeId,
+        /// Also refuse with `Changed` unless that file has this content. Only its own shard can
+        /// tell, so a file of another shard is not compared.
+        content: Option<ContentStamp>,
     },
 }
 

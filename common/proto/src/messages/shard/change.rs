@@ -6,14 +6,16 @@ use super::arguments::{
     AddExtent, DirectoryOutcome, ErasedBlock, HealTarget, LockPurpose, NewExtent, Publish,
     ReleaseAction, Replace, ShareExtents, SnapshotKey,
 };
-use super::lock::LockName;
+use super::commit::{CommitContent, CommittedFile};
+use super::draft::{EndDraft, RenewDraft, SaveDraft};
+use super::lock::{LockRange, SetLocks};
 use super::reply::{
     JobProgress, LockedDentry, NewDentry, NewTransient, PlacedBlock, ShardReply, SharedExtents,
     StartedFile,
 };
 use crate::audit::ShardRepair;
 use crate::cdc::EntryName;
-use crate::tree::TreeReport;
+use crate::tree::{FileWatch, TreeReport};
 use crate::{
     AttributeChange, Attributes, BlockServiceId, Cookie, InodeId, MacTag, Name, NewAttributes,
     Policy, PolicyKind, ReferenceId, Time, TransactionId, XattrMode, XattrName,
@@ -88,7 +90,13 @@ macro_rules! shard_changes {
             ReportReferences(ReportReferences) -> (),
             SettleReferences(SettleReferences) -> (),
             AssignToHdd(AssignToHdd) -> (),
-            LockName(LockName) -> (),
+            SetLocks(SetLocks) -> Option<LockRange>,
+            Commit(CommitContent) -> CommittedFile,
+            SaveDraft(SaveDraft) -> Attributes,
+            RenewDraft(RenewDraft) -> (),
+            EndDraft(EndDraft) -> CommittedFile,
+            WatchFiles(WatchFiles) -> Vec<TreeReport>,
+            SettleAbandoned(SettleAbandoned) -> (),
         }
     };
 }
@@ -132,10 +140,11 @@ macro_rules! define {
 
 shard_changes!(define);
 
-/// Starts a transient file on the shard of `dir`.
+/// Starts a transient file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateTransient {
-    /// Where it is going to be linked; must be a directory of this shard.
+    /// The directory whose policies it follows. It is on another shard if the content is meant for
+    /// a file that has moved there.
     pub dir: InodeId,
     /// Its attributes.
     pub attributes: NewAttributes,
@@ -451,7 +460,8 @@ pub struct SettleDirectory {
 /// Starts a transient file together with its first extent, which is in blocks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CreateWithExtent {
-    /// Where it is going to be linked; must be a directory of this shard.
+    /// The directory whose policies it follows. It is on another shard if the content is meant for
+    /// a file that has moved there.
     pub dir: InodeId,
     /// Its attributes.
     pub attributes: NewAttributes,
@@ -523,7 +533,7 @@ pub struct RestoreDentry {
 /// before it knows what will become of it. Their attributes are chosen when they are linked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReserveFiles {
-    /// A directory of this shard.
+    /// A directory, as in [`CreateTransient`].
     pub dir: InodeId,
     /// How many, 1 to `RESERVE_FILES_MAX`.
     pub count: u8,
@@ -574,11 +584,50 @@ pub struct ReportTrees {
     pub reports: Vec<TreeReport>,
 }
 
-/// Directories of this shard have reported their totals.
+/// Asks for the sizes of files of this shard, now and after each change, for directories of another
+/// shard. The reply has one report for each pair, in order. A file that is gone has no bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WatchFiles {
+    /// Pairs of a directory and a file in it; at most `LIST_ENTRIES_MAX`.
+    pub files: Vec<(InodeId, InodeId)>,
+}
+
+/// Records what a round of reports has achieved. Each list has at most `LIST_ENTRIES_MAX` entries.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettleTrees {
-    /// Which, and the versions reported; at most `LIST_ENTRIES_MAX`.
+    /// Directories and files of this shard that have reported, with the versions of their reports.
     pub reported: Vec<(InodeId, Time)>,
+    /// Directories that no longer have a file of this shard, with the version of the refused
+    /// report. They get no more reports, unless the file has a later version by now.
+    pub left: Vec<FileWatch>,
+    /// Files of other shards that directories of this shard now watch. Each comes with the time
+    /// since which its size was wanted, and with the reply to `WatchFiles`.
+    pub watched: Vec<(Time, TreeReport)>,
+}
+
+/// A step of the CDC for a draft that belongs among the old versions of a directory of another
+/// shard. A repeat succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettleAbandoned {
+    /// The draft.
+    pub file: InodeId,
+    /// The name under which it is to be kept.
+    pub place: EntryName,
+    /// What happens to it.
+    pub step: AbandonedStep,
+}
+
+/// What the CDC does with an abandoned draft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AbandonedStep {
+    /// Checks that the draft waits for this place. Refused with `NotFound` or `NotTransient` if it
+    /// has ended, and with `Changed` if it has another place or an owner that is in time.
+    Check,
+    /// Turns it into a file that a snapshot of the place owns. The transaction has locked the name
+    /// since before `Check`, so no other transaction can have done so.
+    Adopt,
+    /// Gives it up, because the directory is gone.
+    Expire,
 }
 
 /// Does nothing but take the shard's log time to the leader's clock. Ages are counted in log time,

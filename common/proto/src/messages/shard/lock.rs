@@ -1,11 +1,11 @@
-//! Advisory locks between clients (ADR 64).
+//! Advisory locks between clients (ADR 68).
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InodeId, Name};
+use crate::InodeId;
 
-/// The kind of an advisory lock, as in `flock(2)`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// The kind of an advisory lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum LockKind {
     /// Excludes exclusive locks.
     Shared,
@@ -13,37 +13,67 @@ pub enum LockKind {
     Exclusive,
 }
 
-/// Names one lock. Locks of the same client never conflict: the client keeps its users apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockHolder {
+/// Locks of different spaces never conflict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum LockSpace {
+    /// The locks of `flock(2)`.
+    Flock,
+    /// The record locks of `fcntl(2)`.
+    Record,
+    /// The turn to commit. A client takes it after a conflict, so that faster writers cannot starve
+    /// it. The shard refuses the commits of other clients with `Locked` meanwhile.
+    Turn,
+}
+
+/// A lock of some bytes of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LockRange {
+    /// Its space.
+    pub space: LockSpace,
+    /// The first byte.
+    pub first: u64,
+    /// The last byte, not before the first one.
+    pub last: u64,
+    /// Its kind.
+    pub kind: LockKind,
+}
+
+impl LockRange {
+    /// A lock of a whole file.
+    pub const fn whole(space: LockSpace, kind: LockKind) -> Self {
+        Self {
+            space,
+            first: 0,
+            last: u64::MAX,
+            kind,
+        }
+    }
+
+    /// Returns true if both cover a byte in the same space.
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.space == other.space && self.first <= other.last && other.first <= self.last
+    }
+
+    /// Returns true if two holders cannot have these locks at the same time.
+    pub fn conflicts_with(&self, other: &Self) -> bool {
+        self.overlaps(other) && (self.kind, other.kind) != (LockKind::Shared, LockKind::Shared)
+    }
+}
+
+/// Sets all locks that one client has of a file. The client keeps its own users apart.
+///
+/// The reply is a conflicting lock of another client, and then nothing has changed. Otherwise the
+/// locks last for [`LOCK_LEASE_MS`](crate::LOCK_LEASE_MS), or for [`TURN_MS`](crate::TURN_MS) if
+/// one is a turn. Refused with `Invalid(List)` if there are too many.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetLocks {
+    /// A file of this shard. It need not exist any more.
+    pub file: InodeId,
     /// The client. The number is random, and no reply contains it.
     pub client: u64,
-    /// A number that the client uses only once.
-    pub serial: u64,
-}
-
-/// What happens to a lock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LockAction {
-    /// Takes it for [`LOCK_LEASE_MS`](crate::LOCK_LEASE_MS). Refused with `Exists` if another
-    /// client has a conflicting one, and with `Invalid(List)` if there are too many.
-    Take(LockKind),
-    /// Extends it to that time from now. Refused with `NotFound` if it has ended.
-    Renew,
-    /// Ends it. Refused with `NotFound` if it has ended.
-    End,
-}
-
-/// Takes, renews or ends an advisory lock. The name need not exist, and no other change looks at
-/// the lock.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LockName {
-    /// A directory of this shard.
-    pub dir: InodeId,
-    /// The name.
-    pub name: Name,
-    /// The lock.
-    pub holder: LockHolder,
-    /// What happens to it.
-    pub action: LockAction,
+    /// Whether the client believes that it has locks of the file. Refused with `Expired` if the
+    /// shard has dropped them, so that another client may have had them.
+    pub continues: bool,
+    /// At most [`LOCK_RANGES_MAX`](crate::LOCK_RANGES_MAX); none to unlock.
+    pub locks: Vec<LockRange>,
 }

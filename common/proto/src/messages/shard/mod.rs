@@ -2,7 +2,8 @@
 
 mod arguments;
 mod change;
-mod hold;
+mod commit;
+mod draft;
 mod lease;
 mod lock;
 mod place;
@@ -19,10 +20,11 @@ pub use arguments::{
     NewExtent, Publish, PublishTarget, ReleaseAction, Replace, ShareExtents, SnapshotKey,
 };
 pub use change::*;
-pub use hold::HoldRequest;
+pub use commit::{CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent};
+pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
 pub use lease::{Lease, LeaseRequest, LeasedName, LeasedNames};
-pub use lock::{LockAction, LockHolder, LockKind, LockName};
-pub use place::FilePlace;
+pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
+pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};
 pub use reply::{
     Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry, NewDentry,
@@ -67,8 +69,8 @@ pub enum ShardRequest {
     },
     /// Asks for a lease of a directory. → `Leased`
     Lease(LeaseRequest),
-    /// Makes other clients wait for a name. → `Done`
-    HoldName(HoldRequest),
+    /// Waits until another client meets a draft of the sender. → `Recall`
+    AwaitRecall(RecallRequest),
     /// `Query` about a file, by a restricted client that says where the file is.
     QueryPlaced {
         /// Where it is.

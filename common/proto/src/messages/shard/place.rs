@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Cookie;
 use crate::cdc::EntryName;
+use crate::{Cookie, InodeId, Ownership};
 
 /// Evidence that a client may use a file. A shard knows the directory of most of its files. For the
 /// others, it checks what the client says.
@@ -13,4 +13,24 @@ pub enum FilePlace {
     Name(EntryName),
     /// The cookie of a file that is being written.
     Writer(Cookie),
+}
+
+/// What holds an inode, according to its shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum InodeHolder {
+    /// This directory holds the file, or is the inode itself.
+    Directory(InodeId),
+    /// The client that knows the cookie is writing the file.
+    Writer,
+    /// The shard does not know, or has no such inode.
+    Unknown,
+}
+
+/// The holder and owner of an inode.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldInode {
+    /// What holds it.
+    pub holder: InodeHolder,
+    /// Its owner, group and mode; `None` if the shard has no such inode.
+    pub ownership: Option<Ownership>,
 }

@@ -54,6 +54,9 @@ pub enum ShardQuery {
         limit: u32,
         /// To read a transient file.
         cookie: Option<Cookie>,
+        /// The version to read; `None` for the current one. Refused with `NoSnapshot` if the file
+        /// has another one by now, and this one is gone.
+        version: Option<InodeId>,
     },
     /// Facts that only directories have, with the policies of level 1. → `Directory`
     Directory {
@@ -154,5 +157,14 @@ pub enum ShardQuery {
         dir: InodeId,
         /// The newest level that the sender can read.
         level: crate::FeatureLevel,
+    },
+    /// A lock of another client that conflicts with this one. → `LockConflict`
+    TestLock {
+        /// The file.
+        file: InodeId,
+        /// The client, as in `SetLocks`.
+        client: u64,
+        /// The lock that the client wants.
+        wanted: super::LockRange,
     },
 }

@@ -3,12 +3,15 @@
 use serde::{Deserialize, Serialize};
 
 use super::arguments::SnapshotKey;
+use super::commit::CommittedFile;
+use super::draft::RecallId;
 use super::lease::Lease;
+use super::lock::LockRange;
 use crate::audit::{AuditPage, TreeAuditPage};
-use crate::tree::TreeTotals;
+use crate::tree::{TreeReport, TreeTotals};
 use crate::{
-    Attributes, BlockFacts, Cookie, Extent, FileTime, InodeId, MacTag, Name, NameHash, Policy,
-    ReferenceId, Refusal, Time, UnexpectedReply, Xattr,
+    Attributes, BlockFacts, ContentStamp, Cookie, Extent, FileTime, InodeId, MacTag, Name,
+    NameHash, Policy, ReferenceId, Refusal, Time, UnexpectedReply, Xattr,
 };
 
 /// Answers of a shard.
@@ -35,6 +38,8 @@ pub enum ShardReply {
         extents: Vec<Extent>,
         /// Whether there are more.
         more: bool,
+        /// The content that they belong to.
+        content: ContentStamp,
     },
     /// What only directories have.
     Directory(DirectoryInfo),
@@ -108,6 +113,14 @@ pub enum ShardReply {
     Shared(SharedExtents),
     /// A lease of a directory; `None` while others change it.
     Leased(Option<Lease>),
+    /// The content of a file has changed.
+    Committed(CommittedFile),
+    /// A lock of another client that is in the way, if there is one.
+    LockConflict(Option<LockRange>),
+    /// Another client has met a draft; `None` if none has for a while.
+    Recall(Option<RecallId>),
+    /// The sizes of watched files.
+    Watched(Vec<TreeReport>),
 }
 
 variants! {
@@ -115,10 +128,12 @@ variants! {
     Done
     Attributes(Attributes)
     Audit(AuditPage)
+    Committed(CommittedFile)
     Dentry(Dentry)
     DentryLocked(LockedDentry)
     Directory(DirectoryInfo)
     Linked(NewDentry)
+    LockConflict(Option<LockRange>)
     Placed(Vec<PlacedBlock>)
     Progress(JobProgress)
     Reserved(Vec<(InodeId, Cookie)>)
@@ -129,6 +144,7 @@ variants! {
     TreeAudit(TreeAuditPage)
     TreesTaken(Vec<bool>)
     Usage(Usage)
+    Watched(Vec<TreeReport>)
     Xattrs(Vec<Xattr>)
 }
 
@@ -247,6 +263,8 @@ pub struct TransientInfo {
     pub size: u64,
     /// The name it was going to have.
     pub note: String,
+    /// Its name, if it is a draft.
+    pub draft: Option<crate::cdc::EntryName>,
 }
 
 /// A block to be erased.

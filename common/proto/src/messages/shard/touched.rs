@@ -4,9 +4,10 @@
 use super::arguments::{Publish, PublishTarget};
 use super::{
     AbandonDirectory, AddName, ClearPolicy, CreateDirectory, CreateFile, CreateSymlink,
-    DetachDirectory, LinkDirectory, LockDentry, LockVersion, ReleaseDentry, RemoveDirectory,
-    RemoveXattr, RenameDentry, RestoreDentry, ReviveDirectory, SetAttributes, SetPolicy, SetXattr,
-    SettleDirectory, ShardChange as C, UndeleteFile, UnlinkFile,
+    DetachDirectory, EndDraft, LinkDirectory, LockDentry, LockVersion, ReleaseDentry,
+    RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, RestoreDentry, ReviveDirectory,
+    SaveDraft, SetAttributes, SetPolicy, SetXattr, SettleDirectory, ShardChange as C, UndeleteFile,
+    UnlinkFile,
 };
 use crate::InodeId;
 use crate::audit::ShardRepair;
@@ -30,8 +31,16 @@ impl Touched {
                 PublishTarget::Name { dir, .. } | PublishTarget::Version { dir, .. } => {
                     Self::One(*dir)
                 }
-                PublishTarget::Content { .. } => Self::None,
             },
+            C::EndDraft(EndDraft { new_name, .. }) => new_name
+                .as_ref()
+                .map_or(Self::None, |place| Self::One(place.dir)),
+            C::SaveDraft(SaveDraft { terms, .. }) | C::RenewDraft(RenewDraft { terms, .. }) => {
+                match terms.replaces {
+                    None => Self::One(terms.place.dir),
+                    Some(_) => Self::None,
+                }
+            }
             C::CreateFile(CreateFile { dir, .. })
             | C::Symlink(CreateSymlink { dir, .. })
             | C::Unlink(UnlinkFile { dir, .. })
@@ -87,11 +96,14 @@ impl Touched {
             | C::DropReference { .. }
             | C::ReportReferences { .. }
             | C::AssignToHdd(_)
-            | C::LockName(_)
+            | C::SetLocks(_)
+            | C::Commit(_)
             | C::SettleReferences { .. }
             | C::GarbageErased { .. }
             | C::ReportTrees { .. }
             | C::SettleTrees { .. }
+            | C::WatchFiles(_)
+            | C::SettleAbandoned(_)
             | C::AdvanceTime(_)
             | C::BeginHeal { .. }
             | C::FinishHeal { .. } => Self::None,

@@ -21,20 +21,23 @@ const SENT: &[(&str, &str)] = &[
     ("Hello", ""),
     ("RegistryRequest", "Map"),
     ("BlockRequest", "Read Write"),
-    ("ShardRequest", "Query Change"),
+    ("ShardRequest", "Query Change AwaitRecall"),
     ("ShardCall", ""),
     (
         "ShardQuery",
-        "Lookup Stat List ReadLink Extents Directory GetXattr ListXattrs",
+        "Lookup Stat List ReadLink Extents DirectoryAtLevel GetXattr ListXattrs TestLock",
     ),
     (
         "ShardChange",
         "AddInline AddHole AddExtent ReplaceBlocks CertifyExtent Publish CreateFile Symlink \
          KeepAlive Scrap Unlink AddName Rename SetAttributes Reserve ReserveName SetXattr \
-         RemoveXattr",
+         RemoveXattr SetLocks Commit SaveDraft RenewDraft EndDraft",
     ),
     ("CdcRequest", "Run"),
-    ("CdcOperation", "MakeDirectory RemoveDirectory Rename Link"),
+    (
+        "CdcOperation",
+        "MakeDirectory RemoveDirectory Rename Link SetAside",
+    ),
 ];
 
 /// The messages that it receives. Other variants do not decode.
@@ -45,7 +48,7 @@ const RECEIVED: &[(&str, &str)] = &[
     (
         "ShardReply",
         "Done Dentry Attributes Listing Target Extents Directory Placed Linked Reserved Xattr \
-         Xattrs",
+         Xattrs Committed LockConflict Recall",
     ),
     ("CdcReply", "Done Made"),
     ("CallError", "NotLeader"),
@@ -72,8 +75,9 @@ fn the_kernel_codec_is_current() {
         )*};
     }
     trace! {
-        PeerRole Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody Policy
-        LastContent PublishTarget ShardQuery ShardChange ShardRequest ShardCall ShardReply
+        PeerRole Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
+        EditPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
+        ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
         RegistryReply CallError Hello Challenge
     }
@@ -85,7 +89,8 @@ fn the_kernel_codec_is_current() {
     limits! {
         NAME_BYTES_MAX SYMLINK_BYTES_MAX INLINE_BYTES_MAX DATA_BLOCKS_MAX PARITY_BLOCKS_MAX
         STRIPES_MAX BLOCK_BYTES_MAX EXTENT_BYTES_MAX FILE_BYTES_MAX LIST_ENTRIES_MAX XATTRS_MAX
-        XATTR_VALUE_BYTES_MAX
+        XATTR_VALUE_BYTES_MAX TAIL_BYTES_MAX DRAFT_RENEW_MS LOCK_RENEW_MS LOCK_RANGES_MAX
+        PROTOCOL_VERSION
     }
     for (messages, usage) in [(SENT, CodecUse::Put), (RECEIVED, CodecUse::Get)] {
         for (name, _) in messages {

@@ -116,6 +116,7 @@ impl Model {
                 source,
                 target,
             }) => next.link(*file, source, target, outcome),
+            Action::Run(CdcOperation::SetAside { .. }) => Ok(None), // changes no name
             Action::UndeleteFile(entry, version) => next.undelete(entry, version, outcome),
             Action::Collect(was, inode) => next.collect(was, *inode),
         };

@@ -1,5 +1,5 @@
-//! Corrects the number of names that own a file. This operation checks that the given names own it.
-//! Only an audit can know that there are no others.
+//! Corrects the number of names that own a file, and its holders. This operation checks that the
+//! given names own it. Only an audit can know that there are no others.
 
 use eggs_proto::audit::OwnerKey;
 use eggs_proto::{InodeId, InvalidArgument, LIST_ENTRIES_MAX, Refusal};
@@ -33,7 +33,19 @@ pub(super) fn set(state: &mut ShardState<'_>, id: InodeId, owners: &[OwnerKey]) 
             return Err(Refusal::Changed.into());
         }
     }
-    Ok(state.put_file(id, file)?)
+    state.put_file(id, file)?;
+    state.change_holders(id, |holders| {
+        holders.local.clear();
+        for owner in owners {
+            let mut holder = holders.of(owner.dir());
+            match owner {
+                OwnerKey::Current { .. } => holder.current += 1,
+                OwnerKey::Snapshot { .. } => holder.old += 1,
+            }
+            holders.set(holder);
+        }
+    })?;
+    Ok(())
 }
 
 fn owns(state: &ShardState<'_>, owner: &OwnerKey, inode: InodeId) -> OpResult<bool> {

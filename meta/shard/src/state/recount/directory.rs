@@ -2,18 +2,21 @@
 //!
 //! The child records themselves hold the number of names found so far, marked with the start time
 //! of the recount. So numbers from an earlier recount are ignored.
+//!
+//! Each file of this shard gets such a record, too. The last part moves its numbers into the
+//! holders of the file and counts its bytes. So a file may grow at any time without a restart.
 
 use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, Table, from_bytes};
-use eggs_proto::tree::{TreeSums, TreeTotals};
+use eggs_proto::tree::TreeTotals;
 use eggs_proto::{InodeId, Time};
 use serde::{Deserialize, Serialize};
 
 use super::RunningRecount;
 use crate::keys;
-use crate::records::{DentryRecord, DentryTarget, InodeRecord, SnapshotRecord};
-use crate::state::trees::times;
+use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalHolder, SnapshotRecord};
+use crate::state::trees::{added, times};
 use crate::state::{KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, bytes_of, one, visit};
 
 /// A running recount of a directory.
@@ -217,6 +220,20 @@ impl ShardState<'_> {
         }
     }
 
+    /// Passes the growth of a file of this shard to the running recount.
+    pub(in crate::state) fn recount_growth(
+        &mut self,
+        (dir, file): (InodeId, InodeId),
+        growth: TreeTotals,
+    ) {
+        if let Some(RunningRecount::Directory(recount)) = &mut self.recount
+            && recount.dir == dir
+            && recount.covers(DirectoryPart::Children, &keys::tree_child(dir, file))
+        {
+            recount.direct = recount.direct.plus(growth);
+        }
+    }
+
     /// Returns true if the running recount has found names of a child, so that its record must
     /// stay.
     pub(in crate::state) fn recount_needs(&self, dir: InodeId, record: &TreeChild) -> bool {
@@ -330,11 +347,13 @@ impl ShardState<'_> {
             }
         };
         let mut each = one(inode);
-        if self.read().is_child(inode) {
+        let key = keys::tree_child(recount.dir, inode);
+        if !recount.covers(DirectoryPart::Children, &key) {
             self.count_child(recount, inode, held)?;
-        } else {
-            let record = self.read().inode(inode)?;
-            each = each.plus(record.as_ref().map_or(TreeSums::default(), bytes_of));
+        } else if !self.read().is_child(inode)
+            && let Some(record) = self.read().inode(inode)?
+        {
+            each = each.plus(bytes_of(&record));
         }
         let direct = &mut recount.direct;
         direct.current = times(direct.current, each, held.current);
@@ -342,8 +361,7 @@ impl ShardState<'_> {
         Ok(())
     }
 
-    /// Counts a name of a child in its record. Records that the recount has already corrected are
-    /// updated as usual.
+    /// Counts a name in a record that the recount has not corrected yet.
     fn count_child(
         &mut self,
         recount: &DirectoryRecount,
@@ -351,18 +369,11 @@ impl ShardState<'_> {
         held: NameCounts,
     ) -> Result<(), Fault> {
         let key = keys::tree_child(recount.dir, child);
-        if recount.covers(DirectoryPart::Children, &key) {
-            return Ok(());
-        }
         let known = self.read().tree_child(recount.dir, child)?;
         let mut record = known.unwrap_or_default();
         let mut names = record.names_counted_since(recount.began);
-        let sum = |count: u32, change: i64| {
-            let sum = i64::from(count).saturating_add(change);
-            sum.clamp(0, i64::from(u32::MAX)) as u32
-        };
-        names.current = sum(names.current, held.current);
-        names.old = sum(names.old, held.old);
+        names.current = added(names.current, held.current);
+        names.old = added(names.old, held.old);
         record.counted = Some(names);
         self.put(keys::TREE_CHILDREN, &key, &record);
         Ok(())
@@ -375,6 +386,15 @@ impl ShardState<'_> {
         known: &TreeChild,
     ) -> Result<(), Fault> {
         let (_, child) = keys::parse_tree_child(key)?;
+        if !self.read().is_child(child) {
+            let CountedNames { current, old, .. } = known.names_counted_since(recount.began);
+            let dir = recount.dir;
+            let holder = LocalHolder { dir, current, old };
+            let bytes = self.change_holders(child, |holders| holders.set(holder))?;
+            recount.direct = recount.direct.plus(holder.adds(bytes));
+            self.store.delete(keys::TREE_CHILDREN, key);
+            return Ok(());
+        }
         let Some(settled) = recount.settled(known) else {
             self.store.delete(keys::TREE_CHILDREN, key);
             self.store.delete(keys::TREE_WANTED, key);
@@ -382,9 +402,7 @@ impl ShardState<'_> {
         };
         recount.children = recount.children.plus(settled.adds(child));
         self.put(keys::TREE_CHILDREN, key, &settled);
-        if !child.is_directory() {
-            self.store.put(keys::TREE_WANTED, key, &[]);
-        }
+        self.want_file(recount.dir, child);
         Ok(())
     }
 
@@ -403,6 +421,7 @@ impl ShardState<'_> {
         let tree = TreeRecord {
             direct: recount.direct,
             children: recount.children,
+            ..before
         };
         self.put_tree(dir, (before, tree))?;
         self.mark_tree(dir);

@@ -4,9 +4,9 @@ use eggs_machine::{Store as _, Table, from_bytes, to_bytes};
 use eggs_machine::{StoreRead as _, Stored};
 use eggs_proto::audit::{RecountFrom, ShardRepair};
 use eggs_proto::shard::{
-    AbandonDirectory, CollectSnapshot, CreateDirectory, JobProgress, LinkDirectory, LockDentry,
-    LockPurpose, ReleaseAction, ReleaseDentry, RenameDentry, Replace, ReportTrees, ShardChange,
-    ShardReply, UnlinkFile,
+    AbandonDirectory, AddName, CollectSnapshot, CommitContent, ContentChange, CreateDirectory,
+    JobProgress, LinkDirectory, LockDentry, LockPurpose, ReleaseAction, ReleaseDentry,
+    RenameDentry, Replace, ReportTrees, ShardChange, ShardReply, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{InodeId, InodeKind, Refusal, ShardId, TransactionId};
@@ -51,7 +51,7 @@ impl Crowd {
     fn act(&mut self) {
         let text = self.text();
         let (dir, name) = (ROOT, name(&text));
-        match self.random.below(9) {
+        match self.random.below(13) {
             0 | 1 => drop(self.bench.create_file_as(ROOT, &text, Replace::Files)),
             2 => {
                 let expected = None;
@@ -75,8 +75,40 @@ impl Crowd {
             4 => self.make_directory(&text),
             5 | 6 => self.lock(&text),
             7 => self.collect(),
+            8..=10 => self.append(&text),
+            11 => self.link(&text),
             _ => self.report(),
         }
+    }
+
+    /// Appends to the file with this name, or else to an old version.
+    fn append(&mut self, text: &str) {
+        let old = self.bench.snapshots(ROOT).pop().map(|old| old.inode);
+        let Some(file) = self.bench.lookup(ROOT, text).ok().or(old) else {
+            return;
+        };
+        let commit = CommitContent {
+            file,
+            draft: None,
+            client: 1,
+            change: ContentChange::Append(vec![1; 1 + self.random.below(100) as usize]),
+            mtime: None,
+        };
+        drop(self.bench.change(commit));
+    }
+
+    fn link(&mut self, text: &str) {
+        let Ok(file) = self.bench.lookup(ROOT, text) else {
+            return;
+        };
+        let link = AddName {
+            dir: ROOT,
+            source: name(text),
+            name: name(&self.text()),
+            file,
+            over: None,
+        };
+        drop(self.bench.change(link));
     }
 
     fn make_directory(&mut self, text: &str) {
@@ -174,7 +206,8 @@ impl Crowd {
         self.bench.store.put(table, key, &to_bytes(&value));
     }
 
-    /// Stores wrong counts, wrong sums, and wrong, missing or additional child records.
+    /// Stores wrong counts, wrong sums, wrong holders, and wrong, missing or additional child
+    /// records.
     fn damage(&mut self) {
         self.edit(keys::INODES, &keys::inode(ROOT), |record| match record {
             InodeRecord::Directory(root) => {
@@ -188,7 +221,21 @@ impl Crowd {
             tree.direct.current.files += 7;
             tree.children.old.bytes += 8;
         });
-        let children = self.bench.store.clone();
+        let before = self.bench.store.clone();
+        let inodes = before.iter().filter(|(table, ..)| *table == keys::INODES);
+        for (n, (table, key, _)) in inodes.enumerate() {
+            self.edit(table, key, |record| match (record, n % 3) {
+                (InodeRecord::File(file), 0) => file.holders.local.clear(),
+                (InodeRecord::File(file), 1) => {
+                    file.holders
+                        .local
+                        .iter_mut()
+                        .for_each(|holder| holder.current += 1);
+                }
+                (InodeRecord::File(_) | InodeRecord::Directory(_), _) => {}
+            });
+        }
+        let children = before;
         let children = children
             .iter()
             .filter(|(table, ..)| *table == keys::TREE_CHILDREN);
@@ -228,6 +275,10 @@ fn a_directory_in_use_is_counted_exactly() {
             for _ in 0..crowd.random.below(6) {
                 crowd.act();
             }
+        }
+        // Wrong holders show only when their files grow.
+        for n in 0..40 {
+            crowd.append(&format!("n{n}"));
         }
         let mut left = check(SHARD, &crowd.bench.store).unwrap();
         left.retain(|found| found.inode == Some(ROOT) && !found.repair.is_empty());

@@ -1,0 +1,110 @@
+//! Changes of the content of linked files.
+
+use eggs_proto::{InodeId, InvalidArgument, PAGE_BYTES, Refusal, TAIL_BYTES_MAX};
+
+use crate::{Entry, File, Model, OldVersion, Piece};
+
+impl Model {
+    /// The content of a linked file.
+    pub fn content(&self, file: InodeId) -> Result<Vec<Piece>, Refusal> {
+        match self.files.get(&file) {
+            Some(File::Linked(content)) => Ok(content.clone()),
+            Some(File::Symlink(_)) => Err(Refusal::Invalid(InvalidArgument::Kind)),
+            Some(File::Transient { .. }) | None => Err(Refusal::NotFound),
+        }
+    }
+
+    /// Appends bytes that are kept in the metadata, together with the rest of the last page.
+    pub fn append_bytes(&mut self, file: InodeId, bytes: &[u8]) -> Result<(), Refusal> {
+        let content = self.content(file)?;
+        let size = size_of_all(&content);
+        let (mut content, last_page) = split(content, size - size % PAGE_BYTES as u64);
+        let mut tail = Vec::new();
+        for piece in last_page {
+            match piece {
+                Piece::Bytes(bytes) => tail.extend(bytes),
+                Piece::Zeros(size) => tail.extend((0..size).map(|_| 0)),
+                Piece::Blocks { .. } => return Err(Refusal::Unsupported),
+            }
+        }
+        content.push(Piece::Bytes([&tail, bytes].concat()));
+        let inline = content.iter().rev();
+        let inline = inline.take_while(|piece| matches!(piece, Piece::Bytes(_)));
+        if inline.map(Piece::size).sum::<u64>() > TAIL_BYTES_MAX as u64 {
+            return Err(Refusal::Unsupported);
+        }
+        self.files.insert(file, File::Linked(content));
+        Ok(())
+    }
+
+    /// Puts the content of a transient file in place of all bytes from `start` on.
+    pub fn extend(&mut self, file: InodeId, start: u64, new: InodeId) -> Result<(), Refusal> {
+        let (mut content, end) = split(self.content(file)?, start);
+        let tail = self.transient(new)?.0.clone();
+        if size_of_all(&tail) < size_of_all(&end) {
+            return Err(Refusal::Invalid(InvalidArgument::Range));
+        }
+        self.scrap(new)?;
+        content.extend(tail);
+        self.files.insert(file, File::Linked(content));
+        Ok(())
+    }
+
+    /// Gives a file the content of a transient one. Returns the old content.
+    pub fn replace(&mut self, file: InodeId, new: InodeId) -> Result<Vec<Piece>, Refusal> {
+        let old = self.content(file)?;
+        let content = self.transient(new)?.0.clone();
+        self.scrap(new)?;
+        self.files.insert(file, File::Linked(content));
+        Ok(old)
+    }
+
+    /// Returns true if this content becomes an old version in the directory.
+    pub fn keeps(&mut self, dir: InodeId, content: &[Piece]) -> bool {
+        !content.is_empty() && self.attached(dir).is_ok()
+    }
+
+    /// Adds an old version with the attributes of `file`, which may be a draft with the same inode.
+    pub fn kept(&mut self, at: &Entry, (file, inode): (InodeId, InodeId), content: Vec<Piece>) {
+        self.free_reserved(inode);
+        self.files.insert(inode, File::Linked(content));
+        self.modes
+            .extend(self.modes.get(&file).map(|mode| (inode, *mode)));
+        self.xattrs
+            .extend(self.xattrs.get(&file).map(|all| (inode, all.clone())));
+        let (name, owned) = (at.name.clone(), true);
+        if let Some(directory) = self.directories.get_mut(&at.dir) {
+            directory.old.push(OldVersion { name, inode, owned });
+        }
+    }
+}
+
+fn size_of_all(pieces: &[Piece]) -> u64 {
+    pieces.iter().map(Piece::size).sum()
+}
+
+/// The pieces before a byte, and those from it on.
+fn split(pieces: Vec<Piece>, mut at: u64) -> (Vec<Piece>, Vec<Piece>) {
+    let (mut front, mut back) = (Vec::new(), Vec::new());
+    for piece in pieces {
+        let before = at.min(piece.size());
+        at -= before;
+        front.extend(part(&piece, 0, before));
+        back.extend(part(&piece, before, piece.size() - before));
+    }
+    (front, back)
+}
+
+fn part(piece: &Piece, skipped: u64, size: u64) -> Option<Piece> {
+    (size > 0).then(|| match piece {
+        Piece::Bytes(bytes) => {
+            let rest = bytes.iter().skip(skipped as usize);
+            Piece::Bytes(rest.take(size as usize).copied().collect())
+        }
+        Piece::Zeros(_) => Piece::Zeros(size),
+        Piece::Blocks { checksums, .. } => Piece::Blocks {
+            size,
+            checksums: checksums.clone(),
+        },
+    })
+}

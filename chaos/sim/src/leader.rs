@@ -1,0 +1,263 @@
+//! Executes what the leader of a shard decides: [`ShardLeader`] is that of `eggsshard`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use eggs_machine::{Fault, MemoryStore};
+use eggs_proto::hello::PeerRole;
+use eggs_proto::shard::{LeaseRequest, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::{CallError, CallResult, GroupId, NodeId, ShardId};
+use eggs_shard::leader::{
+    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader,
+};
+
+use crate::group::{Known, Waiter};
+use crate::message::Response;
+use crate::process::Caller;
+use crate::world::{Event, World};
+
+/// What a process remembers as the leader of one shard.
+#[derive(Debug)]
+pub struct LeaderMemory {
+    rules: ShardLeader,
+    waiting: BTreeMap<RequestTicket, WaitingRequest>,
+    /// Changes on their way through the log, the oldest first.
+    proposed: Vec<(Caller, PendingRequest)>,
+}
+
+#[derive(Debug)]
+struct WaitingRequest {
+    arrived: ArrivedRequest,
+    pending: PendingRequest,
+    /// When its timer ends.
+    until_us: u64,
+}
+
+/// A request that has reached a process that believes to lead its shard.
+#[derive(Debug)]
+pub(crate) struct ArrivedRequest {
+    pub caller: Caller,
+    pub to: NodeId,
+    pub call: ShardCall,
+    pub origin: PeerRole,
+    pub at_us: u64,
+    pub deadline_us: u64,
+}
+
+impl World {
+    /// Takes a request to a shard. Followers are not asked in the simulation.
+    pub(crate) fn serve_shard(&mut self, arrived: ArrivedRequest) {
+        let (to, caller) = (arrived.to, arrived.caller);
+        let answer = match self.begin(&arrived) {
+            Ok(Err(pending)) => return self.step(arrived, pending, 0),
+            Ok(Ok(reply)) => Ok(reply),
+            Err(error) => Err(error),
+        };
+        self.respond(to, caller, Response::Shard(answer));
+    }
+
+    /// Returns the reply, or the request that may have to wait.
+    fn begin(
+        &mut self,
+        arrived: &ArrivedRequest,
+    ) -> CallResult<Result<ShardReply, PendingRequest>> {
+        let (to, shard) = (arrived.to, arrived.call.shard);
+        self.check_rights(arrived)?;
+        let (client, change) = match &arrived.call.request {
+            ShardRequest::Query(query)
+            | ShardRequest::QueryAny(query)
+            | ShardRequest::QueryPlaced { query, .. } => {
+                let answer = self.shard_query(to, shard, query, arrived.origin)?;
+                let (origin, reply) = (arrived.origin, answer.as_ref().ok());
+                let pending = self.decide_as_leader((to, shard), |_, _, store| {
+                    PendingRequest::query(shard, store, origin, query, reply)
+                })?;
+                if let Some(pending) = pending {
+                    return Ok(Err(pending));
+                }
+                self.watch_recalled(arrived, query);
+                return Ok(Ok(answer?));
+            }
+            ShardRequest::Lease(wanted) => return self.lease((to, shard), wanted).map(Ok),
+            ShardRequest::AwaitRecall(poll) => {
+                self.require_majority(to, shard)?;
+                let timeout = Duration::from_micros(arrived.deadline_us - self.now_us);
+                return Ok(Err(PendingRequest::poll(*poll, timeout)));
+            }
+            ShardRequest::Change { id, change } | ShardRequest::ChangePlaced { id, change, .. } => {
+                (id.client, change)
+            }
+            ShardRequest::ChangeFor { client, change, .. } => (*client, change),
+        };
+        let pending = self.decide_as_leader((to, shard), |_, _, store| {
+            PendingRequest::change(shard, store, client, change)
+        });
+        pending.map(Err)
+    }
+
+    /// Steps a waiting request, if it still waits.
+    pub(crate) fn resume(&mut self, node: NodeId, shard: ShardId, ticket: RequestTicket) {
+        let Some(process) = self.processes.get_mut(&node) else {
+            return;
+        };
+        if self.now_us < process.stalled_until_us {
+            let delay_us = process.stalled_until_us - self.now_us;
+            return self.after(delay_us, Event::Resume(node, shard, ticket));
+        }
+        let leader = process.memory.leaders.get_mut(&shard);
+        let Some(waiting) = leader.and_then(|leader| leader.waiting.remove(&ticket)) else {
+            return;
+        };
+        let error = if self.now_us >= waiting.arrived.deadline_us {
+            CallError::Deadline
+        } else if !process.leads(GroupId::of_shard(shard), self.now_us) {
+            CallError::NotLeader { leader: None }
+        } else {
+            return self.step(waiting.arrived, waiting.pending, waiting.until_us);
+        };
+        self.finish((node, shard), waiting.pending, Fate::Dropped);
+        self.respond(node, waiting.arrived.caller, Response::Shard(Err(error)));
+    }
+
+    /// `timer_us` is when the timer of the request ends, if it has one.
+    fn step(&mut self, arrived: ArrivedRequest, mut pending: PendingRequest, timer_us: u64) {
+        let at @ (to, shard) = (arrived.to, arrived.call.shard);
+        let step = self.decide_as_leader(at, |leader, now, store| {
+            leader.rules.step(now, store, &mut pending)
+        });
+        let answer = match (step, &arrived.call.request) {
+            (Ok(LeaderStep::Wait(ticket, until)), request) => {
+                self.coverage
+                    .hit(format!("leader: {} waits", request.kind()));
+                let until_us = (until - self.origin).as_nanos().div_ceil(1000) as u64;
+                let until_us = until_us.min(arrived.deadline_us);
+                if until_us != timer_us {
+                    self.after(until_us - self.now_us, Event::Resume(to, shard, ticket));
+                }
+                let waiting = WaitingRequest {
+                    arrived,
+                    pending,
+                    until_us,
+                };
+                if let Some(leader) = self.leader_memory(at) {
+                    leader.waiting.insert(ticket, waiting);
+                }
+                return;
+            }
+            (Ok(LeaderStep::Recall(recall)), _) => Ok(ShardReply::Recall(recall)),
+            (
+                Ok(LeaderStep::Serve),
+                ShardRequest::Query(query)
+                | ShardRequest::QueryAny(query)
+                | ShardRequest::QueryPlaced { query, .. },
+            ) => self
+                .shard_query(to, shard, query, arrived.origin)
+                .and_then(|answer| {
+                    self.watch_recalled(&arrived, query);
+                    Ok(answer?)
+                }),
+            (
+                Ok(LeaderStep::Serve),
+                ShardRequest::Change { id, change }
+                | ShardRequest::ChangeFor { id, change, .. }
+                | ShardRequest::ChangePlaced { id, change, .. },
+            ) => match self.command(to, shard, change, arrived.origin) {
+                Ok(body) => {
+                    if let Some(leader) = self.leader_memory(at) {
+                        leader.proposed.push((arrived.caller, pending));
+                    }
+                    let (change, origin) = (change.clone(), arrived.origin);
+                    let known = Known::Shard { change, origin };
+                    let (group, waiter) =
+                        (GroupId::of_shard(shard), Waiter::Caller(arrived.caller));
+                    return self.propose(to, group, (Some(*id), body), known, waiter);
+                }
+                Err(error) => Err(error),
+            },
+            (Ok(LeaderStep::Serve), ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_)) => {
+                Err(CallError::Malformed)
+            }
+            (Err(error), _) => Err(error),
+        };
+        self.finish(at, pending, Fate::Dropped);
+        self.respond(to, arrived.caller, Response::Shard(answer));
+    }
+
+    /// Tells the leader the outcome of a proposed change.
+    pub(crate) fn change_ended(&mut self, at: (NodeId, ShardId), caller: Caller, fate: Fate) {
+        let pending = self.leader_memory(at).and_then(|leader| {
+            let index = leader.proposed.iter().position(|(of, _)| *of == caller)?;
+            Some(leader.proposed.remove(index).1)
+        });
+        if let Some(pending) = pending {
+            self.finish(at, pending, fate);
+        }
+    }
+
+    fn finish(&mut self, at: (NodeId, ShardId), pending: PendingRequest, fate: Fate) {
+        let _cannot_fail = self.decide_as_leader(at, |leader, now, _| {
+            leader.rules.finish(now, pending, fate);
+            Ok(())
+        });
+    }
+
+    fn lease(&mut self, at: (NodeId, ShardId), wanted: &LeaseRequest) -> CallResult<ShardReply> {
+        let (to, shard) = at;
+        self.require_majority(to, shard)?;
+        let until_us = self.now_us + LEASE_MAX.as_micros() as u64;
+        let group = self.group(GroupId::of_shard(shard));
+        group.leader_lease = (group.term, until_us);
+        let epoch = (group.term, group.late_commits);
+        let reply = self.decide_as_leader(at, |leader, now, store| {
+            let until = now + LEASE_MAX;
+            match leader
+                .rules
+                .grant(now, store, Reign { epoch, until }, wanted)?
+            {
+                Some(lease) => lease.reply(now, store),
+                None => Ok(Ok(ShardReply::Leased(None))),
+            }
+        });
+        Ok(reply??)
+    }
+
+    fn leader_memory(&mut self, (node, shard): (NodeId, ShardId)) -> Option<&mut LeaderMemory> {
+        self.processes
+            .get_mut(&node)?
+            .memory
+            .leaders
+            .get_mut(&shard)
+    }
+
+    /// Lets a leader decide with the state that it knows. Resumes the requests that it wakes.
+    fn decide_as_leader<T>(
+        &mut self,
+        (node, shard): (NodeId, ShardId),
+        decide: impl FnOnce(&mut LeaderMemory, Instant, &MemoryStore) -> Result<T, Fault>,
+    ) -> CallResult<T> {
+        let process = self.processes.get_mut(&node).ok_or(CallError::NotHosted)?;
+        let group = self.groups.get(&GroupId::of_shard(shard));
+        let store = group.ok_or(CallError::NotHosted)?.known_to(node);
+        let leader = process
+            .memory
+            .leaders
+            .entry(shard)
+            .or_insert_with(|| LeaderMemory {
+                rules: ShardLeader::new(shard, self.random.word()),
+                waiting: BTreeMap::new(),
+                proposed: Vec::new(),
+            });
+        let decided = decide(
+            leader,
+            self.origin + Duration::from_micros(self.now_us),
+            store,
+        );
+        for ticket in leader.rules.take_woken() {
+            self.after(0, Event::Resume(node, shard, ticket));
+        }
+        decided.map_err(|fault| {
+            self.violate(|| format!("the leader of shard {shard} met a fault: {fault}"));
+            CallError::NotHosted
+        })
+    }
+}

@@ -1,0 +1,111 @@
+//! What the leader of a shard promises: recalls, leases, quotas and rights.
+
+use eggs_cluster::QuotaVerdict;
+use eggs_proto::hello::PeerRole;
+use eggs_proto::shard::{
+    CommitContent, LeasedName, ShardChange as C, ShardQuery, ShardReply, ShardRequest, Touched,
+};
+use eggs_proto::{AccessRight, ClientIdentity, InodeId, Quota, RECALL_MS};
+
+use crate::leader::ArrivedRequest;
+use crate::world::World;
+
+impl World {
+    /// A query is answered. It must not miss a file that was closed before it arrived, unless the
+    /// owner had the time to be silent.
+    pub(crate) fn watch_recalled(&mut self, arrived: &ArrivedRequest, query: &ShardQuery) {
+        let missed = self.oracle.drafts.iter().find(|(_, draft)| {
+            let place = &draft.terms.place;
+            let is_met = match (query, draft.terms.replaces) {
+                (ShardQuery::Lookup { dir, name }, None) => {
+                    (*dir, name) == (place.dir, &place.name)
+                }
+                (ShardQuery::List { dir, .. }, None) => *dir == place.dir,
+                (ShardQuery::Stat { inode }, Some(file)) => *inode == file,
+                (_, _) => false,
+            };
+            is_met
+                && draft.closed_us.is_some_and(|closed| closed < arrived.at_us)
+                && self.now_us < draft.saved_us + RECALL_MS * 1000
+        });
+        if let (Some((&draft, _)), PeerRole::Client) = (missed, arrived.origin) {
+            self.violate(|| format!("{query:?} has missed the closed draft {draft}"));
+        }
+    }
+
+    /// A client answers from the names of a lease that still lasts.
+    pub(crate) fn watch_leased(&mut self, dir: InodeId, names: &[LeasedName]) {
+        self.coverage.hit("a lease was used");
+        let known = self.oracle.names.directories.get(&dir);
+        let entries = known.into_iter().flat_map(|known| &known.entries);
+        let current = entries.map(|((_, name), inode)| (name, *inode));
+        if !current.eq(names.iter().map(|leased| (&leased.name, leased.inode))) {
+            self.violate(|| format!("{dir} has changed during a lease of {names:?}"));
+        }
+    }
+
+    /// A restricted client may send a request. A change must stay below a root for writing.
+    pub(crate) fn watch_permitted(&mut self, identity: &ClientIdentity, request: &ShardRequest) {
+        let ShardRequest::Change { change, .. } = request else {
+            return;
+        };
+        let dirs = match (change, Touched::by(change)) {
+            (C::EndDraft(_), _) => return, // the cookie is enough
+            (C::Commit(CommitContent { file, .. }), _) => {
+                let places = self.oracle.names.places(*file).iter();
+                places.map(|place| place.dir).collect()
+            }
+            (_, Touched::One(dir)) => vec![dir],
+            (_, Touched::None | Touched::Any) => Vec::new(),
+        };
+        if dirs.is_empty() || !self.oracle.is_quiet() {
+            return;
+        }
+        self.coverage.hit("a restricted client made a change");
+        let is_root = |at| identity.grants(at, AccessRight::Write);
+        if !dirs.iter().any(|dir| self.is_below(*dir, is_root)) {
+            self.violate(|| format!("a restricted client may send {change:?}"));
+        }
+    }
+
+    /// The quotas have judged a change of a directory. A full one refuses each new symlink below
+    /// it, and no change elsewhere.
+    pub(crate) fn watch_quotas(
+        &mut self,
+        quotas: &[Quota],
+        change: &C,
+        (dir, verdict): (InodeId, QuotaVerdict),
+    ) {
+        if !self.oracle.is_quiet() || self.oracle.names.attached(dir).is_none() {
+            return;
+        }
+        let is_full = quotas.iter().any(|quota| {
+            let used = self.peek(quota.dir.shard(), &ShardQuery::Tree { dir: quota.dir });
+            let Ok(ShardReply::Tree(used)) = used else {
+                return false;
+            };
+            let files = used.current.files + used.current.directories;
+            quota.limits.files_max.is_some_and(|limit| files >= limit)
+                && self.is_below(dir, |at| at == quota.dir)
+        });
+        let is_right = match verdict {
+            QuotaVerdict::Exceeds => is_full,
+            QuotaVerdict::Fits => !is_full || !matches!(change, C::Symlink(_)),
+        };
+        if !is_right {
+            self.violate(|| format!("the quotas say {verdict:?} to {change:?}"));
+        }
+    }
+
+    fn is_below(&self, mut at: InodeId, is_root: impl Fn(InodeId) -> bool) -> bool {
+        // Removed directories may form a loop.
+        for _ in 0..self.oracle.names.directories.len() {
+            match self.oracle.names.directories.get(&at) {
+                _ if is_root(at) => return true,
+                Some(known) if known.parent != at => at = known.parent,
+                Some(_) | None => break,
+            }
+        }
+        false
+    }
+}

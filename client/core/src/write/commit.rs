@@ -1,0 +1,253 @@
+//! Changing the content of a file that keeps its inode (ADR 67).
+
+use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::shard::{
+    CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, LastContent, NewContent,
+};
+use eggs_proto::{
+    Attributes, ContentStamp, ExtentBody, FileTime, InodeId, NewAttributes, PAGE_BYTES,
+    REWRITE_BYTES_MAX, Refusal, TAIL_BYTES_MAX,
+};
+
+use super::share::FULL_PART;
+use super::writer::FileWriter;
+use crate::client::Client;
+use crate::error::{ClientError, ClosedReason};
+use crate::namespace::CommitTurn;
+use crate::read::FileReader;
+
+const PAGE: u64 = PAGE_BYTES as u64;
+/// A writer with the turn meets a conflict only if it has lost the turn meanwhile.
+const CONFLICTS_MAX: u32 = 8;
+/// Attributes of a transient file whose content moves into another file.
+const NO_ATTRIBUTES: NewAttributes = NewAttributes {
+    mode: 0o600,
+    uid: 0,
+    gid: 0,
+    mtime: None,
+    atime: None,
+};
+
+/// The file that a commit changes.
+#[derive(Clone, Copy, Debug)]
+pub struct CommitTarget<'a> {
+    /// The directory whose policies the new content follows.
+    pub dir: InodeId,
+    /// The file.
+    pub file: InodeId,
+    /// Needed if it is a draft.
+    pub draft: Option<DraftAccess>,
+    /// The turn, if the caller has taken it.
+    pub turn: Option<&'a CommitTurn>,
+    /// The new time of the content; `None` for the time of the commit.
+    pub mtime: Option<FileTime>,
+}
+
+/// Which content a new version replaces, and what becomes of that.
+#[derive(Clone, Debug)]
+pub struct ReplacedContent {
+    /// Fail with `Changed` unless the file has this content; `None` to replace any.
+    pub base: Option<ContentStamp>,
+    /// The name under which the old content is kept.
+    pub place: EntryName,
+    /// Whether it is kept.
+    pub keep: KeepOld,
+}
+
+impl Client {
+    /// Appends bytes to a file of `dir`, durably and in one piece, also beside other writers.
+    ///
+    /// A few bytes take one request. The end of a file is kept in the metadata, and moves to blocks
+    /// every 64 KiB. Small extents are merged then, so their number stays logarithmic. The policy
+    /// `edit` is not checked. After a time-out the bytes may still be appended, at most once.
+    pub async fn append(
+        &self,
+        dir: InodeId,
+        file: InodeId,
+        bytes: &[u8],
+    ) -> Result<Attributes, ClientError> {
+        let target = CommitTarget {
+            dir,
+            file,
+            draft: None,
+            turn: None,
+            mtime: None,
+        };
+        self.append_to(target, bytes).await
+    }
+
+    /// [`Client::append`] for any target.
+    pub async fn append_to(
+        &self,
+        target: CommitTarget<'_>,
+        bytes: &[u8],
+    ) -> Result<Attributes, ClientError> {
+        let (mut turn, mut conflicts) = (None, 0);
+        loop {
+            let target = CommitTarget {
+                turn: target.turn.or(turn.as_ref()),
+                ..target
+            };
+            if bytes.len() <= TAIL_BYTES_MAX {
+                let change = ContentChange::Append(bytes.to_vec());
+                match self.commit(target, change).await {
+                    Err(ClientError::Refused(Refusal::Unsupported)) => {}
+                    appended => return Ok(appended?.attributes),
+                }
+            }
+            let cookie = target.draft.map(|draft| draft.cookie);
+            let base = self.open_content(target.file, cookie, None).await?;
+            match self.extend(target, &base, bytes).await {
+                Err(ClientError::Refused(Refusal::Changed | Refusal::NoSnapshot))
+                    if conflicts < CONFLICTS_MAX =>
+                {
+                    conflicts += 1;
+                }
+                extended => return extended,
+            }
+            if target.turn.is_none() {
+                turn = Some(self.take_turn(target.file).await?);
+            }
+        }
+    }
+
+    /// Appends bytes if the file still has the content of `base`. Fails with `Changed` if not.
+    pub async fn extend(
+        &self,
+        target: CommitTarget<'_>,
+        base: &FileReader,
+        bytes: &[u8],
+    ) -> Result<Attributes, ClientError> {
+        let mut writer = self.create_content(target.dir, target.file);
+        let full = writer.policies().await?.extent_bytes_max();
+        let start = rewrite_start(base, bytes.len() as u64, full / FULL_PART).await?;
+        let tail = base.read_at(start, (base.size() - start) as usize).await?;
+        // The last partial page stays in the metadata, where the next bytes can follow it.
+        let mut whole_pages = (tail.len() + bytes.len()) / PAGE_BYTES * PAGE_BYTES;
+        for part in [&tail[..], bytes] {
+            let (pages, rest) = part.split_at(whole_pages.min(part.len()));
+            writer.write(pages).await?;
+            whole_pages -= pages.len();
+            if whole_pages == 0 && writer.len() % PAGE == 0 {
+                writer.push_tail().await?;
+            }
+            writer.write(rest).await?;
+        }
+        let change = ContentChange::Extend {
+            base: base.content(),
+            start,
+            content: writer.new_content().await?,
+        };
+        let committed = self.commit(target, change).await?;
+        writer.settle();
+        Ok(committed.attributes)
+    }
+
+    /// Starts content for an existing file of `dir`. See [`FileWriter::replace`].
+    pub fn create_content(&self, dir: InodeId, file: InodeId) -> FileWriter {
+        let mut writer = self.create(dir, NO_ATTRIBUTES, &format!("content of {file}"));
+        writer.shard = file.shard();
+        writer
+    }
+
+    async fn commit(
+        &self,
+        target: CommitTarget<'_>,
+        change: ContentChange,
+    ) -> Result<CommittedFile, ClientError> {
+        let request = CommitContent {
+            file: target.file,
+            draft: target.draft,
+            client: target.turn.map_or(0, |turn| turn.number),
+            change,
+            mtime: target.mtime,
+        };
+        self.shard_change(target.file.shard(), request).await
+    }
+
+    /// Enters an old version in a directory of another shard. The collector is the fallback.
+    pub(super) async fn set_aside_away(&self, committed: CommittedFile, place: EntryName) {
+        if let Some(file) = committed.away
+            && let Err(error) = self.cdc::<()>(CdcOperation::SetAside { file, place }).await
+        {
+            tracing::debug!(%file, %error, "an old version appears later");
+        }
+    }
+}
+
+impl FileWriter {
+    /// Uploads the remaining bytes and makes them the next version of a file, atomically.
+    ///
+    /// The writer comes from [`Client::create_content`]. After a refusal, the caller may try again.
+    pub async fn replace(
+        &mut self,
+        target: CommitTarget<'_>,
+        old: ReplacedContent,
+    ) -> Result<Attributes, ClientError> {
+        let change = ContentChange::Replace {
+            base: old.base,
+            content: self.new_content().await?,
+            place: old.place.clone(),
+            keep: old.keep,
+        };
+        let committed = self.client.commit(target, change).await?;
+        self.settle();
+        self.client.set_aside_away(committed, old.place).await;
+        Ok(committed.attributes)
+    }
+
+    /// Uploads the remaining bytes, except those that fit into the last request.
+    pub(super) async fn new_content(&mut self) -> Result<NewContent, ClientError> {
+        self.check_open()?;
+        let inline = self.fits_inline().await?;
+        if self.uploader.is_none() && inline {
+            self.reserve().await?;
+        }
+        let last = if self.reserved && inline {
+            LastContent::Inline(self.tail.to_vec())
+        } else {
+            self.push_tail().await?;
+            LastContent::Proofs(self.started().drain().await?)
+        };
+        let transient = self.started().transient().await?;
+        Ok(NewContent {
+            file: transient.file,
+            cookie: transient.cookie,
+            last,
+        })
+    }
+
+    /// The shard has taken the transient file over, so dropping the writer must not abort it.
+    pub(super) fn settle(&mut self) {
+        self.closed = Some(ClosedReason::Linked);
+        if let Some(uploader) = self.uploader.take() {
+            uploader.settle();
+        }
+    }
+}
+
+/// Returns from where the end of a file is stored anew when it grows by `more` bytes.
+///
+/// That covers inline extents, and each extent smaller than `large` that is no larger than all
+/// bytes after it. So extents double like the digits of a binary counter, and a byte is rewritten
+/// a logarithmic number of times.
+async fn rewrite_start(base: &FileReader, more: u64, large: u64) -> Result<u64, ClientError> {
+    let size = base.size();
+    let mut start = size;
+    if size > 0 {
+        base.extent_at(size.saturating_sub(2 * large)).await?; // one request fetches all of them
+    }
+    while start > 0 {
+        let extent = base.extent_at(start - 1).await?;
+        let merges = match extent.body {
+            ExtentBody::Inline(_) => true,
+            ExtentBody::Blocks { .. } => extent.size < large && extent.size <= size - start + more,
+            ExtentBody::Hole => false,
+        };
+        if !merges || size - extent.offset > REWRITE_BYTES_MAX {
+            break;
+        }
+        start = extent.offset;
+    }
+    Ok(start / PAGE * PAGE)
+}

@@ -1,0 +1,124 @@
+//! Drafts: content that is durable, but that other clients do not see yet (ADR 67).
+
+use std::time::Duration;
+
+use eggs_cluster::GroupCall;
+use eggs_proto::shard::{
+    DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft, ShardCall,
+    ShardReply, ShardRequest,
+};
+use eggs_proto::{Attributes, Cookie, FileTime, InodeId, NewAttributes, RECALL_POLL_MS, ShardId};
+
+use super::writer::FileWriter;
+use crate::client::Client;
+use crate::error::ClientError;
+use crate::raw::shard::unexpected;
+
+/// A saved draft. Its owner renews it every [`DRAFT_RENEW_MS`](eggs_proto::DRAFT_RENEW_MS), and
+/// answers recalls with [`Client::await_recall`].
+#[derive(Clone, Debug)]
+pub struct SavedDraft {
+    /// Its inode.
+    pub file: InodeId,
+    /// The secret that allows reading and changing it.
+    pub cookie: Cookie,
+    /// What it is meant for.
+    pub terms: DraftTerms,
+}
+
+impl FileWriter {
+    /// Uploads the remaining bytes and turns the file into a draft.
+    ///
+    /// With `content`, the draft gets the bytes of that writer in place of its own. After a
+    /// refusal, the caller may try again.
+    pub async fn save_draft(
+        &mut self,
+        mut content: Option<&mut Self>,
+        (attributes, ctime): (NewAttributes, FileTime),
+        terms: DraftTerms,
+    ) -> Result<(SavedDraft, Attributes), ClientError> {
+        let new = match &mut content {
+            Some(other) => {
+                self.reserve().await?;
+                self.sync().await?;
+                other.new_content().await?
+            }
+            None => self.new_content().await?,
+        };
+        let transient = self.started().transient().await?;
+        let (file, cookie) = (transient.file, transient.cookie);
+        let request = SaveDraft {
+            file,
+            cookie,
+            content: new,
+            attributes,
+            ctime: Some(ctime),
+            terms: terms.clone(),
+        };
+        let saved = self.client.shard_change(self.shard, request).await?;
+        self.settle();
+        if let Some(other) = content {
+            other.settle();
+        }
+        let draft = SavedDraft {
+            file,
+            cookie,
+            terms,
+        };
+        Ok((draft, saved))
+    }
+}
+
+impl Client {
+    /// Returns the number by which the shards know this client now, for [`DraftTerms::owner`].
+    pub fn id(&self) -> u64 {
+        self.inner.leases.client()
+    }
+
+    /// Extends the deadline of a draft, and tells the shard its terms.
+    pub async fn renew_draft(&self, draft: SavedDraft) -> Result<(), ClientError> {
+        let request = RenewDraft {
+            file: draft.file,
+            cookie: draft.cookie,
+            terms: draft.terms,
+        };
+        self.shard_change(draft.file.shard(), request).await
+    }
+
+    /// Shows a draft or sets it aside. Returns the attributes of the inode that has the content.
+    pub async fn end_draft(
+        &self,
+        draft: SavedDraft,
+        fate: DraftFate,
+    ) -> Result<Attributes, ClientError> {
+        let DraftTerms {
+            place, replaces, ..
+        } = draft.terms;
+        let request = EndDraft {
+            file: draft.file,
+            cookie: draft.cookie,
+            fate,
+            new_name: replaces.is_none().then(|| place.clone()),
+        };
+        let ended = self.shard_change(draft.file.shard(), request).await?;
+        self.set_aside_away(ended, place).await;
+        Ok(ended.attributes)
+    }
+
+    /// Answers a recall, and waits until another client meets a draft of the owner on a shard.
+    /// Returns `None` if none has for [`RECALL_POLL_MS`].
+    pub async fn await_recall(
+        &self,
+        shard: ShardId,
+        request: RecallRequest,
+    ) -> Result<Option<RecallId>, ClientError> {
+        let request = ShardRequest::AwaitRecall(request);
+        let attempt = Duration::from_millis(2 * RECALL_POLL_MS);
+        let call = GroupCall::to_shard(&ShardCall { shard, request }, attempt);
+        let reply = self.inner.cluster.call_group(&call, self.deadline());
+        match reply.await? {
+            ShardReply::Recall(recall) => Ok(recall),
+            _other => Err(unexpected(shard)),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Requests for locks.
+
+use eggs_open_file::{HeldLock, LockRequest};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace};
+use fuser::{FileHandle, LockOwner, ReplyEmpty, ReplyLock, Request};
+
+use super::FuseAdapter;
+use crate::answers::answer_empty;
+use crate::errno::Errno;
+use crate::mount_request::{MountOperation, MountRequest};
+use crate::ops::lock_request;
+
+/// A lock as the kernel describes it, without its kind.
+pub(super) const fn lock_of(
+    space: LockSpace,
+    (handle, owner, process): (FileHandle, LockOwner, u32),
+    (first, last): (u64, u64),
+) -> HeldLock {
+    HeldLock {
+        owner: owner.0,
+        handle: handle.0,
+        process,
+        range: LockRange {
+            space,
+            first,
+            last,
+            kind: LockKind::Exclusive,
+        },
+    }
+}
+
+impl FuseAdapter {
+    /// Takes or ends a lock. `waits` tells whether the process waits for it.
+    pub(super) fn set_lock(
+        &self,
+        req: &Request,
+        lock: HeldLock,
+        (kind, waits): (i32, bool),
+        reply: ReplyEmpty,
+    ) {
+        let request = MountRequest::of_file(MountOperation::Lock, req, FileHandle(lock.handle));
+        let signal = waits.then(|| self.interrupts.watch_signals(req));
+        self.at_once(request, &[], |fs| async move {
+            let set = async {
+                fs.set_lock(lock.handle, lock_request(lock, kind)?, signal)
+                    .await
+            };
+            answer_empty(reply, set.await);
+        });
+    }
+
+    /// Finds a lock that is in the way.
+    pub(super) fn test_lock(&self, req: &Request, lock: HeldLock, kind: i32, reply: ReplyLock) {
+        let request = MountRequest::of_file(MountOperation::Lock, req, FileHandle(lock.handle));
+        let Ok(LockRequest::Take(wanted)) = lock_request(lock, kind) else {
+            return reply.error(Errno::INVAL.into());
+        };
+        self.query((request, req), &[], |fs| async move {
+            match fs.test_lock(&wanted).await {
+                Ok(None) => reply.locked(0, 0, libc::F_UNLCK, 0),
+                Ok(Some(HeldLock { range, process, .. })) => {
+                    let kind = match range.kind {
+                        LockKind::Shared => libc::F_RDLCK,
+                        LockKind::Exclusive => libc::F_WRLCK,
+                    };
+                    reply.locked(range.first, range.last.min(i64::MAX as u64), kind, process);
+                }
+                Err(errno) => reply.error(errno.into()),
+            }
+        });
+    }
+}

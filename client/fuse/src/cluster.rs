@@ -1,0 +1,300 @@
+//! The cluster behind the mount.
+
+use eggs_client::{Client, ClientError, Page, RenameEntry};
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{DirectoryCursor, Replace};
+use eggs_proto::{
+    AttributeChange, Attributes, EditPolicy, InodeId, NewAttributes, QuotaCharge, Refusal,
+};
+
+use crate::attr::now;
+use crate::errno::{Errno, FsResult};
+use crate::mount_metrics;
+
+/// A rename.
+#[derive(Clone, Debug)]
+pub(crate) struct RenameRequest {
+    pub(crate) source: EntryName,
+    pub(crate) target: EntryName,
+    /// What to do if the target is taken.
+    pub(crate) replace: Replace,
+}
+
+/// How much is wanted of each entry of a listing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ListDetail {
+    Names,
+    Attributes,
+}
+
+/// How much fits, for `statfs`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FreeSpace {
+    /// Bytes on all disks, or the limit of a quota.
+    pub(crate) total_bytes: u64,
+    pub(crate) free_bytes: u64,
+    /// Inodes in use.
+    pub(crate) files: u64,
+    /// Inodes that still fit; `None` without a limit.
+    pub(crate) free_files: Option<u64>,
+}
+
+/// A cluster.
+///
+/// The mount calls its root [`InodeId::ROOT`], also if it is another directory because the client
+/// is restricted. This type translates.
+pub struct Cluster {
+    pub(crate) client: Client,
+    pub(crate) root: InodeId,
+}
+
+impl Cluster {
+    /// The cluster that a client talks to. Fails if the client has several roots.
+    pub fn new(client: Client) -> Result<Self, ClientError> {
+        let root = client.root()?;
+        Ok(Self { client, root })
+    }
+
+    /// The inode of the cluster for one of the mount.
+    pub(crate) fn inside(&self, inode: InodeId) -> InodeId {
+        if inode == InodeId::ROOT {
+            self.root
+        } else {
+            inode
+        }
+    }
+
+    /// The inode of the mount for one of the cluster.
+    fn outside(&self, inode: InodeId) -> InodeId {
+        if inode == self.root {
+            InodeId::ROOT
+        } else {
+            inode
+        }
+    }
+
+    pub(crate) fn place(&self, place: &EntryName) -> EntryName {
+        EntryName {
+            dir: self.inside(place.dir),
+            name: place.name.clone(),
+        }
+    }
+
+    fn shown(&self, attributes: Attributes) -> Attributes {
+        Attributes {
+            inode: self.outside(attributes.inode),
+            ..attributes
+        }
+    }
+}
+
+/// The errno for the program that asked. A refusal is an answer; anything else is worth a line in
+/// the log.
+pub(crate) fn told(error: ClientError) -> Errno {
+    match error {
+        // Another host has replaced the version that a reader has open, and it is gone.
+        ClientError::Refused(Refusal::NoSnapshot) => return Errno::STALE,
+        ClientError::Refused(_)
+        | ClientError::Name(_)
+        | ClientError::TooManyLinks
+        | ClientError::Closed(_) => {}
+        ClientError::Block { .. }
+        | ClientError::Unreachable { .. }
+        | ClientError::Deadline { .. }
+        | ClientError::Unauthorized { .. }
+        | ClientError::UnknownService(_)
+        | ClientError::Protocol { .. }
+        | ClientError::Damaged { .. }
+        | ClientError::TooFewBlocks { .. } => {
+            tracing::warn!(%error, "a request failed");
+            mount_metrics::count_failure();
+        }
+    }
+    Errno(error.errno())
+}
+
+/// What was just made, without asking for it: the kernel does not keep it.
+pub(crate) fn made(inode: InodeId, size: usize, new: NewAttributes) -> Attributes {
+    let time = now();
+    Attributes {
+        inode,
+        size: size as u64,
+        physical_bytes: 0,
+        links: 1,
+        mode: new.mode,
+        uid: new.uid,
+        gid: new.gid,
+        mtime: new.mtime.unwrap_or(time),
+        ctime: time,
+        atime: new.atime.unwrap_or(time),
+        created: time,
+        version: inode,
+    }
+}
+
+impl Cluster {
+    /// A page of a directory in order of (hash, name).
+    pub(crate) async fn list(
+        &self,
+        dir: InodeId,
+        (after, limit): (Option<DirectoryCursor>, u32),
+        detail: ListDetail,
+    ) -> FsResult<Page> {
+        let dir = self.inside(dir);
+        let page = match detail {
+            ListDetail::Names => self.client.list(dir, after, limit).await,
+            ListDetail::Attributes => self.client.list_with_attributes(dir, after, limit).await,
+        };
+        page.map_err(told)
+    }
+
+    pub(crate) async fn add_name(
+        &self,
+        source: &EntryName,
+        inode: InodeId,
+        target: &EntryName,
+    ) -> FsResult<()> {
+        let added = self
+            .client
+            .add_name(self.place(source), self.place(target), inode);
+        added.await.map(drop).map_err(told)
+    }
+
+    /// How programs may change the files of a directory.
+    pub(crate) async fn edit_policy(&self, dir: InodeId) -> FsResult<EditPolicy> {
+        match self.client.policies(self.inside(dir)).await {
+            Ok(policies) => Ok(policies.edit),
+            Err(ClientError::Refused(Refusal::NotFound)) => Ok(EditPolicy::Append),
+            Err(error) => Err(told(error)),
+        }
+    }
+
+    /// Refuses if a quota has no room for this many more bytes and files in a directory.
+    pub(crate) async fn check_quota(&self, dir: InodeId, bytes: u64, files: u64) -> FsResult<()> {
+        let bytes = bytes.into();
+        let checked = self
+            .client
+            .check_quota(self.inside(dir), QuotaCharge { bytes, files });
+        checked.await.map_err(told)
+    }
+
+    /// Refuses if the identity of the mount may not commit to a file. A turn needs the same right.
+    pub(crate) async fn check_writable(&self, file: InodeId) -> FsResult<()> {
+        if self.client.identity().is_some() {
+            self.client.take_turn(file).await.map_err(told)?;
+        }
+        Ok(())
+    }
+
+    /// Refuses if the cluster takes no new files of this user from this mount.
+    pub(crate) fn check_owner(&self, uid: u32) -> FsResult<()> {
+        match self.client.identity() {
+            Some(identity) if identity.obeys_modes() && !identity.may_own(uid) => Err(Errno::ACCES),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    pub(crate) async fn lookup(&self, place: &EntryName) -> FsResult<Attributes> {
+        let dentry = self
+            .client
+            .lookup(self.inside(place.dir), &place.name)
+            .await
+            .map_err(told)?;
+        match dentry.attributes {
+            Some(attributes) => Ok(attributes),
+            None => self.stat(dentry.inode).await,
+        }
+    }
+
+    pub(crate) async fn stat(&self, inode: InodeId) -> FsResult<Attributes> {
+        let found = self.client.stat(self.inside(inode)).await;
+        found.map(|found| self.shown(found)).map_err(told)
+    }
+
+    pub(crate) async fn make_directory(
+        &self,
+        place: &EntryName,
+        new: NewAttributes,
+    ) -> FsResult<Attributes> {
+        let dir = self.inside(place.dir);
+        let inode = self.client.make_directory(dir, &place.name, new).await;
+        Ok(made(inode.map_err(told)?, 0, new))
+    }
+
+    pub(crate) async fn remove_directory(&self, place: &EntryName) -> FsResult<()> {
+        let dir = self.inside(place.dir);
+        let removed = self.client.remove_directory(dir, &place.name).await;
+        removed.map_err(told)
+    }
+
+    pub(crate) async fn unlink(&self, place: &EntryName) -> FsResult<()> {
+        let dir = self.inside(place.dir);
+        let removed = self.client.unlink(dir, &place.name, None).await;
+        removed.map_err(told)
+    }
+
+    pub(crate) async fn rename(&self, rename: &RenameRequest) -> FsResult<()> {
+        let entries = RenameEntry {
+            source: self.place(&rename.source),
+            target: self.place(&rename.target),
+        };
+        let renamed = self.client.rename(entries, rename.replace).await;
+        renamed.map_err(told)
+    }
+
+    pub(crate) async fn symlink(
+        &self,
+        place: &EntryName,
+        target: &[u8],
+        new: NewAttributes,
+    ) -> FsResult<Attributes> {
+        let dir = self.inside(place.dir);
+        let inode = self.client.symlink(dir, &place.name, target, new).await;
+        Ok(made(inode.map_err(told)?, target.len(), new))
+    }
+
+    pub(crate) async fn set_attributes(
+        &self,
+        inode: InodeId,
+        change: AttributeChange,
+    ) -> FsResult<Attributes> {
+        let changed = self.client.set_attributes(self.inside(inode), change).await;
+        changed.map(|found| self.shown(found)).map_err(told)
+    }
+
+    pub(crate) async fn parent(&self, dir: InodeId) -> FsResult<InodeId> {
+        let info = self.client.directory(self.inside(dir)).await;
+        Ok(self.outside(info.map_err(told)?.parent))
+    }
+
+    pub(crate) async fn space(&self, dir: InodeId) -> FsResult<FreeSpace> {
+        let quotas = self.client.quotas(self.inside(dir)).await.map_err(told)?;
+        let files = quotas.iter().filter(|quota| quota.free_files().is_some());
+        let files = files.min_by_key(|quota| quota.free_files());
+        let bytes = quotas.iter().filter(|quota| quota.free_bytes().is_some());
+        if let Some(quota) = bytes.min_by_key(|quota| quota.free_bytes()) {
+            let files = files.unwrap_or(quota);
+            return Ok(FreeSpace {
+                total_bytes: quota.quota.limits.bytes_max.unwrap_or(u64::MAX),
+                free_bytes: quota.free_bytes().unwrap_or(u64::MAX),
+                files: QuotaCharge::from(files.used).files,
+                free_files: files.free_files(),
+            });
+        }
+        let statistics = self.client.statistics().await.map_err(told)?;
+        let mut space = FreeSpace {
+            files: statistics.files + statistics.directories,
+            ..FreeSpace::default()
+        };
+        if let Some(quota) = files {
+            space.files = QuotaCharge::from(quota.used).files;
+            space.free_files = quota.free_files();
+        }
+        for class in &statistics.classes {
+            // Not the size of the disks, which others may fill and of which a part is kept free.
+            space.total_bytes += class.used_bytes + class.available_bytes;
+            space.free_bytes += class.available_bytes;
+        }
+        Ok(space)
+    }
+}

@@ -1,0 +1,115 @@
+//! Keeps the drafts of this mount alive, and answers when another host meets one (ADR 67).
+//!
+//! **Invariant:** the mount answers a recall only after it has ended the drafts of all files that
+//! were closed before the recall came. Linux queues RELEASE before `close` returns, so reading the
+//! kernel's queue to its end finds them all, without a timer.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use eggs_client::{Client, ClientError, SavedDraft};
+use eggs_proto::shard::{DraftFate, RecallRequest};
+use eggs_proto::{Cookie, DRAFT_RENEW_MS, InodeId, ShardId};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::file_system::FileSystem;
+
+/// Most drafts end within this time, before anybody has to ask for them.
+const LISTEN_AFTER: Duration = Duration::from_millis(20);
+/// The pause after a shard has not answered.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A draft that is renewed until this is dropped.
+pub(crate) struct KeptDraft {
+    pub(crate) file: InodeId,
+    pub(crate) cookie: Cookie,
+    client: Client,
+    /// Held during a renewal, so that an older fate never overtakes a newer one.
+    saved: Arc<tokio::sync::Mutex<SavedDraft>>,
+    _keeper: AbortOnDropHandle<()>,
+}
+
+/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft needs it.
+#[derive(Default)]
+pub(crate) struct RecallListeners(Mutex<HashMap<(ShardId, u64), Weak<AbortOnDropHandle<()>>>>);
+
+impl KeptDraft {
+    pub(crate) async fn saved(&self) -> SavedDraft {
+        self.saved.lock().await.clone()
+    }
+
+    /// Sets the fate that later renewals tell.
+    pub(crate) async fn expect(&self, fate: DraftFate) {
+        self.saved.lock().await.terms.at_deadline = fate;
+    }
+
+    /// Tells the shard another fate.
+    pub(crate) async fn renew(&self, fate: DraftFate) -> Result<(), ClientError> {
+        let mut saved = self.saved.lock().await;
+        saved.terms.at_deadline = fate;
+        self.client.renew_draft(saved.clone()).await
+    }
+}
+
+impl FileSystem {
+    pub(crate) fn keep_draft(self: &Arc<Self>, draft: SavedDraft) -> KeptDraft {
+        let (file, cookie, owner) = (draft.file, draft.cookie, draft.terms.owner);
+        let saved = Arc::new(tokio::sync::Mutex::new(draft));
+        let (fs, renewed) = (self.clone(), saved.clone());
+        let keeper = tokio::spawn(async move {
+            sleep(LISTEN_AFTER).await;
+            let _listener = fs.listen(file.shard(), owner);
+            loop {
+                sleep(Duration::from_millis(DRAFT_RENEW_MS)).await;
+                let draft = renewed.lock().await;
+                match fs.cluster.client.renew_draft(draft.clone()).await {
+                    Ok(()) => {}
+                    // The next store finds out what has become of it.
+                    Err(ClientError::Refused(_)) => return,
+                    Err(error) => tracing::debug!(%file, %error, "cannot renew a draft"),
+                }
+            }
+        });
+        KeptDraft {
+            file,
+            cookie,
+            client: self.cluster.client.clone(),
+            saved,
+            _keeper: AbortOnDropHandle::new(keeper),
+        }
+    }
+
+    fn listen(self: &Arc<Self>, shard: ShardId, owner: u64) -> Arc<AbortOnDropHandle<()>> {
+        let mut listeners = self.recalls.0.lock();
+        listeners.retain(|_, listener| listener.strong_count() > 0);
+        if let Some(listener) = listeners.get(&(shard, owner)).and_then(Weak::upgrade) {
+            return listener;
+        }
+        let task = tokio::spawn(self.clone().answer_recalls(shard, owner));
+        let listener = Arc::new(AbortOnDropHandle::new(task));
+        listeners.insert((shard, owner), Arc::downgrade(&listener));
+        listener
+    }
+
+    async fn answer_recalls(self: Arc<Self>, shard: ShardId, owner: u64) {
+        let mut answered = None;
+        loop {
+            let request = RecallRequest { owner, answered };
+            match self.cluster.client.await_recall(shard, request).await {
+                Ok(None) => {}
+                Ok(recall) => {
+                    self.read_kernel_queue().await;
+                    self.gates.all().wait().await;
+                    answered = recall;
+                }
+                Err(error) => {
+                    tracing::debug!(%shard, %error, "cannot wait for recalls");
+                    sleep(RETRY_PAUSE).await;
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,164 @@
+//! An open file, as the kernel knows it.
+//!
+//! The kernel keeps one size and one set of pages for each node. So all processes with the same
+//! node see the same content, as on a local disk. A file has a second node only while readers keep
+//! a version that another host has replaced. Programs see the same inode number in both.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+use eggs_client::FileReader;
+use eggs_open_file::OpenFile;
+use eggs_proto::cdc::EntryName;
+use eggs_proto::{Attributes, FileTime};
+use fuser::INodeNo;
+use parking_lot::Mutex;
+use tokio::sync::OwnedMutexGuard;
+
+use crate::content::FileContent;
+use crate::drafts::KeptDraft;
+use crate::errno::{Errno, FsResult};
+use crate::publish_barrier::PublishGate;
+use crate::xattrs::Xattrs;
+
+/// How long a request waits for the cluster on behalf of another one; a little more than the
+/// client's own bound.
+pub(crate) const WAIT_MAX: Duration = Duration::from_secs(35);
+
+/// An open file.
+pub(crate) struct FileNode {
+    /// The number by which the kernel knows it.
+    pub(crate) id: INodeNo,
+    /// What requests can learn without waiting for a store. Never held across an await.
+    pub(crate) view: Mutex<NodeView>,
+    /// Its turn is first come, first served, so requests act in the order in which they asked.
+    state: Arc<tokio::sync::Mutex<Option<FileState>>>,
+    /// Set while an append has the turn that has taken longer than [`WAIT_MAX`].
+    pub(crate) is_stalled: tokio::sync::watch::Sender<bool>,
+    /// Whether the kernel may have pages of other content.
+    pub(crate) is_outdated: AtomicBool,
+    /// Held while the kernel drops such pages.
+    pub(crate) dropping_pages: tokio::sync::Mutex<()>,
+}
+
+/// A copy of the state, as of the end of the last request.
+#[derive(Clone, Default)]
+pub(crate) struct NodeView {
+    /// `None` until the first open has loaded the file.
+    pub(crate) attributes: Option<Attributes>,
+    /// The content, if it is just what the cluster shows.
+    pub(crate) stored: Option<Arc<FileReader>>,
+    /// The number of handles that write.
+    pub(crate) writers: u32,
+    /// The number of handles that read through the kernel's page cache.
+    pub(crate) readers: u32,
+}
+
+/// All that the mount knows about an open file.
+pub(crate) struct FileState {
+    pub(crate) core: OpenFile,
+    pub(crate) content: FileContent,
+    /// As programs see them. The inode is that of the file in the cluster.
+    pub(crate) attributes: Attributes,
+    /// Its name; for a nameless file only the directory counts.
+    pub(crate) place: EntryName,
+    pub(crate) draft: Option<KeptDraft>,
+    /// The time that the next store gives the content.
+    pub(crate) mtime: Option<FileTime>,
+    /// Those of a new file.
+    pub(crate) xattrs: Xattrs,
+    /// Whether a new file has reserved its own name.
+    pub(crate) is_exclusive: bool,
+    /// The thread that has created or truncated it; 0 if the mount cannot see it.
+    pub(crate) began_by: u32,
+    /// When the last write came, if it had the largest size. The kernel splits larger ones.
+    pub(crate) split_write: Option<Instant>,
+    /// Whether a task is going to store the appended bytes.
+    pub(crate) stores_soon: bool,
+    /// Whether that has failed, and no program was told yet.
+    pub(crate) has_failed: bool,
+    /// Keeps later requests waiting while the last close is carried out.
+    pub(crate) closing: Option<PublishGate>,
+}
+
+/// The turn at an open file.
+pub(crate) type LockedFile = tokio::sync::OwnedMappedMutexGuard<Option<FileState>, FileState>;
+
+impl FileNode {
+    pub(crate) fn new(id: INodeNo) -> Self {
+        Self {
+            id,
+            view: Mutex::default(),
+            state: Arc::default(),
+            is_stalled: tokio::sync::watch::Sender::new(false),
+            is_outdated: AtomicBool::new(false),
+            dropping_pages: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Waits for the turn. The state is `None` until an open has loaded it.
+    pub(crate) async fn lock_slot(&self) -> OwnedMutexGuard<Option<FileState>> {
+        self.state.clone().lock_owned().await
+    }
+
+    /// Waits for the turn at a loaded file. Fails while an append waits for the cluster in vain.
+    pub(crate) async fn lock(&self) -> FsResult<LockedFile> {
+        let mut stalled = self.is_stalled.subscribe();
+        tokio::select! {
+            biased;
+            slot = self.lock_slot() => loaded(slot),
+            _ = stalled.wait_for(|stalled| *stalled) => Err(Errno::IO),
+        }
+    }
+
+    /// Lets other requests see the state.
+    pub(crate) fn update_view(&self, state: &mut FileState) {
+        state.attributes.size = state.core.size();
+        let mut view = self.view.lock();
+        view.attributes = Some(state.attributes);
+        let base = state.content.base.as_ref();
+        view.stored = base.filter(|_| !state.core.differs_from_cluster()).cloned();
+    }
+}
+
+pub(crate) fn loaded(slot: OwnedMutexGuard<Option<FileState>>) -> FsResult<LockedFile> {
+    OwnedMutexGuard::try_map(slot, Option::as_mut).map_err(|_| Errno::STALE)
+}
+
+impl FileState {
+    pub(crate) const fn new(
+        core: OpenFile,
+        content: FileContent,
+        attributes: Attributes,
+        place: EntryName,
+    ) -> Self {
+        Self {
+            core,
+            content,
+            attributes,
+            place,
+            draft: None,
+            mtime: None,
+            xattrs: Xattrs::new(),
+            is_exclusive: false,
+            began_by: 0,
+            split_write: None,
+            stores_soon: false,
+            has_failed: false,
+            closing: None,
+        }
+    }
+
+    /// Returns true if the cluster has no inode with the attributes of the file.
+    pub(crate) fn keeps_attributes(&self) -> bool {
+        (self.core.is_new() || self.core.is_nameless()) && self.draft.is_none()
+    }
+
+    /// A program has changed the content now.
+    pub(crate) fn touch(&mut self) {
+        let now = crate::attr::now();
+        (self.attributes.mtime, self.attributes.ctime) = (now, now);
+        self.mtime = Some(now);
+    }
+}

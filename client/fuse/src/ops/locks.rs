@@ -1,0 +1,316 @@
+//! `flock(2)` and the record locks of `fcntl(2)`, between all hosts (ADR 68).
+//!
+//! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
+//! before it gives up an exclusive lock, and fetches the current content after it has got a lock.
+
+use std::collections::HashMap;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use eggs_client::ClientError;
+use eggs_open_file::{FileLocks, HeldLock, LockRequest};
+use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
+use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
+use crate::interrupts::InterruptWatch;
+use crate::node::FileNode;
+
+/// The first pause between two attempts to get a lock that another host has. Pauses double.
+const PAUSE_MIN: Duration = Duration::from_millis(2);
+const PAUSE_MAX: Duration = Duration::from_millis(64);
+/// `close` returns before the mount ends the `flock` of the file. So a process that does not want
+/// to wait still gives the holder's mount this much time.
+const CLOSE_DELAY: Duration = Duration::from_millis(50);
+
+/// The locks of this mount.
+pub(crate) struct MountLocks {
+    /// The number by which the shards know them.
+    client: u64,
+    files: Mutex<HashMap<InodeId, Arc<tokio::sync::Mutex<LockedRanges>>>>,
+    freed: Notify,
+}
+
+#[derive(Default)]
+struct LockedRanges {
+    table: FileLocks,
+    /// Runs while the shard has locks of the file.
+    renewal: Option<AbortOnDropHandle<()>>,
+    /// Whether they have expired, so that another host may have had them.
+    is_lost: bool,
+}
+
+/// The turn at the locks of one file. Without a lock and a further user, the entry goes with it.
+struct LocksTurn<'a> {
+    locks: &'a MountLocks,
+    file: InodeId,
+    ranges: OwnedMutexGuard<LockedRanges>,
+}
+
+impl Drop for LocksTurn<'_> {
+    fn drop(&mut self) {
+        let mut files = self.locks.files.lock();
+        let users = Arc::strong_count(OwnedMutexGuard::mutex(&self.ranges));
+        if self.ranges.table.is_empty() && users == 2 {
+            files.remove(&self.file);
+        }
+    }
+}
+
+impl MountLocks {
+    pub(crate) fn new(client: u64) -> Self {
+        Self {
+            client,
+            files: Mutex::default(),
+            freed: Notify::new(),
+        }
+    }
+
+    async fn of(&self, file: InodeId) -> LocksTurn<'_> {
+        let ranges = self.files.lock().entry(file).or_default().clone();
+        LocksTurn {
+            locks: self,
+            file,
+            ranges: ranges.lock_owned().await,
+        }
+    }
+}
+
+/// Reads the `l_type` of a request for a lock.
+pub(crate) fn lock_request(mut lock: HeldLock, kind: i32) -> FsResult<LockRequest> {
+    lock.range.kind = match kind {
+        libc::F_RDLCK => LockKind::Shared,
+        libc::F_WRLCK => LockKind::Exclusive,
+        libc::F_UNLCK => return Ok(LockRequest::End(lock.owner, lock.range)),
+        _ => return Err(Errno::INVAL),
+    };
+    Ok(LockRequest::Take(lock))
+}
+
+fn file_of(node: &FileNode) -> FsResult<InodeId> {
+    Ok(node.view.lock().attributes.ok_or(Errno::BADF)?.inode)
+}
+
+impl FileSystem {
+    /// Takes or ends a lock. With `signal`, waits for the lock until that comes.
+    pub(crate) async fn set_lock(
+        self: &Arc<Self>,
+        handle: u64,
+        request: LockRequest,
+        signal: Option<InterruptWatch>,
+    ) -> FsResult<()> {
+        let node = &self.handles.file(handle)?.node.clone();
+        let LockRequest::Take(wanted) = request else {
+            return self.unlock(node, request).await;
+        };
+        let mut file = node.lock().await?;
+        file.core.prepare_lock();
+        drop(self.settle(node, file).await?);
+        if !self.change_locks(node, request).await? {
+            self.wait_for_lock(node, wanted, signal).await?;
+        }
+        if let Err(errno) = self.refresh(node).await {
+            let _ = self
+                .unlock(node, LockRequest::End(wanted.owner, wanted.range))
+                .await;
+            return Err(errno);
+        }
+        self.drop_outdated_pages(node).await;
+        Ok(())
+    }
+
+    /// The holder of a lock sees what the last one has written, and whether it has removed the
+    /// file.
+    async fn refresh(self: &Arc<Self>, node: &Arc<FileNode>) -> FsResult<()> {
+        let mut file = node.lock().await?;
+        file.core.refresh();
+        file = self.settle(node, file).await?;
+        if file.core.differs_from_cluster() && !file.keeps_attributes() {
+            file.attributes.links = self.cluster.stat(file.attributes.inode).await?.links;
+            node.update_view(&mut file);
+        }
+        Ok(())
+    }
+
+    async fn wait_for_lock(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        wanted: HeldLock,
+        signal: Option<InterruptWatch>,
+    ) -> FsResult<()> {
+        let is_flock = wanted.range.space == LockSpace::Flock;
+        if is_flock {
+            // As in Linux, the earlier lock ends, so that two conversions cannot wait for each
+            // other.
+            self.unlock(node, LockRequest::End(wanted.owner, wanted.range))
+                .await?;
+        }
+        let (began, mut pause, waits) = (Instant::now(), PAUSE_MIN, signal.is_some());
+        eggs_trace::expect_waiting();
+        let mut signal = pin!(async {
+            match signal {
+                Some(signal) => signal.wait().await,
+                None => std::future::pending().await,
+            }
+        });
+        while waits || (is_flock && began.elapsed() < CLOSE_DELAY) {
+            tokio::select! {
+                biased;
+                () = &mut signal => return Err(Errno::INTR),
+                () = self.locks.freed.notified() => {}
+                () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
+            }
+            // Asking takes no commit.
+            if self.conflict(node, &wanted).await?.is_none()
+                && self.change_locks(node, LockRequest::Take(wanted)).await?
+            {
+                return Ok(());
+            }
+        }
+        Err(Errno(libc::EWOULDBLOCK))
+    }
+
+    /// A lock that is in the way: `F_GETLK`. One of another host has the process number 0.
+    pub(crate) async fn test_lock(&self, wanted: &HeldLock) -> FsResult<Option<HeldLock>> {
+        let node = self.handles.file(wanted.handle)?.node.clone();
+        self.conflict(&node, wanted).await
+    }
+
+    async fn conflict(&self, node: &FileNode, wanted: &HeldLock) -> FsResult<Option<HeldLock>> {
+        let file = file_of(node)?;
+        if let Some(held) = self.locks.of(file).await.ranges.table.conflict(wanted) {
+            return Ok(Some(held));
+        }
+        let found = self
+            .cluster
+            .client
+            .test_lock(file, self.locks.client, wanted.range);
+        let found = found.await.map_err(|error| no_lock(file, &error))?;
+        Ok(found.map(|range| HeldLock {
+            range,
+            process: 0,
+            ..*wanted
+        }))
+    }
+
+    /// Returns true if a process of this mount holds or wants a lock of the file.
+    pub(super) fn has_locks(&self, node: &FileNode) -> bool {
+        file_of(node).is_ok_and(|file| self.locks.files.lock().contains_key(&file))
+    }
+
+    /// Ends locks, if there are any. Fails with `ENOLCK` if another host may have had them.
+    pub(super) async fn unlock(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        request: LockRequest,
+    ) -> FsResult<()> {
+        if !self.has_locks(node) {
+            return Ok(());
+        }
+        Box::pin(self.change_locks(node, request)).await.map(drop)
+    }
+
+    /// Returns false if another lock is in the way.
+    async fn change_locks(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        request: LockRequest,
+    ) -> FsResult<bool> {
+        let file = file_of(node)?;
+        let mut turn = self.locks.of(file).await;
+        let held = &mut *turn.ranges;
+        let Ok(next) = held.table.after(request) else {
+            return Ok(false);
+        };
+        let (takes, mut result) = (matches!(request, LockRequest::Take(_)), Ok(true));
+        if held.table.lets_others_in(&next) {
+            let mut open = node.lock().await?;
+            open.core.prepare_unlock();
+            result = self.settle(node, open).await.map(|_| true);
+        }
+        if next.ranges() != held.table.ranges() {
+            match self.tell_shard(file, held, next.ranges()).await {
+                Ok(false) => return Ok(false),
+                Ok(true) => {}
+                Err(errno) if takes => return Err(errno),
+                Err(errno) => result = Err(errno),
+            }
+        }
+        if next != held.table && !takes && held.is_lost {
+            result = Err(Errno::NOLCK);
+        }
+        held.table = next;
+        if held.table.is_empty() {
+            (held.renewal, held.is_lost) = (None, false);
+        }
+        self.locks.freed.notify_waiters();
+        result
+    }
+
+    async fn tell_shard(
+        self: &Arc<Self>,
+        file: InodeId,
+        held: &mut LockedRanges,
+        locks: Vec<LockRange>,
+    ) -> FsResult<bool> {
+        if held.is_lost {
+            return Err(Errno::NOLCK);
+        }
+        let request = SetLocks {
+            file,
+            client: self.locks.client,
+            continues: held.renewal.is_some(),
+            locks,
+        };
+        match self.cluster.client.set_locks(request).await {
+            Ok(None) => {
+                let renew = || AbortOnDropHandle::new(tokio::spawn(self.clone().renew_locks(file)));
+                held.renewal.get_or_insert_with(renew);
+                Ok(true)
+            }
+            Ok(Some(_)) => Ok(false),
+            Err(error) => {
+                held.is_lost = matches!(error, ClientError::Refused(Refusal::Expired));
+                Err(no_lock(file, &error))
+            }
+        }
+    }
+
+    fn renew_locks(self: Arc<Self>, file: InodeId) -> futures::future::BoxFuture<'static, ()> {
+        Box::pin(async move {
+            loop {
+                tokio::time::sleep(Duration::from_millis(LOCK_RENEW_MS)).await;
+                let mut turn = self.locks.of(file).await;
+                let ranges = turn.ranges.table.ranges();
+                if self.tell_shard(file, &mut turn.ranges, ranges).await == Ok(false) {
+                    turn.ranges.is_lost = true;
+                }
+            }
+        })
+    }
+
+    /// Ends all locks in the cluster, because the mount ends.
+    pub(crate) async fn unlock_all(self: &Arc<Self>) {
+        let files: Vec<_> = self.locks.files.lock().keys().copied().collect();
+        let unlocks = files.into_iter().map(async |file| {
+            let mut turn = self.locks.of(file).await;
+            self.tell_shard(file, &mut turn.ranges, Vec::new()).await
+        });
+        futures::future::join_all(unlocks).await;
+    }
+}
+
+fn no_lock(file: InodeId, error: &ClientError) -> Errno {
+    match error {
+        ClientError::Refused(Refusal::Expired) => {
+            tracing::warn!(%file, "the locks of a file have expired: another host may have them");
+        }
+        _other => tracing::warn!(%file, %error, "cannot change the locks of a file"),
+    }
+    Errno::NOLCK
+}

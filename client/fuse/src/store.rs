@@ -1,0 +1,432 @@
+//! Executes the steps that [`eggs_open_file::OpenFile`] asks for. No decisions here.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use eggs_client::{ClientError, CommitTarget, CommitTurn, ReplacedContent};
+use eggs_open_file::{FileStep, StepOutcome};
+use eggs_proto::shard::{DraftAccess, DraftFate, DraftTerms, KeepOld};
+use eggs_proto::{
+    AttributeChange, Attributes, ContentStamp, Cookie, InodeId, NewAttributes, NewTime, REPLY_MS,
+    Refusal, Xattr,
+};
+
+use crate::cluster::told;
+use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
+use crate::mount_metrics;
+use crate::node::{FileNode, FileState, LockedFile, WAIT_MAX};
+
+/// How long the mount asks for the outcome of an append. The shard remembers it a little longer, so
+/// the bytes are appended once.
+const APPEND_MAX: Duration = Duration::from_millis(REPLY_MS - 60_000);
+
+/// Why a step has not succeeded.
+enum StepError {
+    Cluster(ClientError),
+    Local(Errno),
+}
+
+impl From<ClientError> for StepError {
+    fn from(error: ClientError) -> Self {
+        Self::Cluster(error)
+    }
+}
+
+impl From<Errno> for StepError {
+    fn from(errno: Errno) -> Self {
+        Self::Local(errno)
+    }
+}
+
+type StepResult<T> = Result<T, StepError>;
+
+impl FileSystem {
+    /// Executes all steps that are due. If an append takes too long, this fails and the append goes
+    /// on with the turn at the file.
+    pub(crate) async fn settle(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        mut file: LockedFile,
+    ) -> FsResult<LockedFile> {
+        let Some(first) = file.core.next_step() else {
+            self.note_state(node, &mut file);
+            return Ok(file);
+        };
+        if !matches!(first, FileStep::Append(..)) {
+            return Box::pin(self.run_steps(node, file, first)).await;
+        }
+        let (fs, stalled) = (self.clone(), node.clone());
+        let mut task = tokio::spawn(eggs_trace::inherit(async move {
+            Box::pin(fs.run_steps(&stalled, file, first)).await
+        }));
+        if let Ok(settled) = tokio::time::timeout(WAIT_MAX, &mut task).await {
+            return settled.unwrap_or(Err(Errno::IO));
+        }
+        node.is_stalled.send_replace(true);
+        let node = node.clone();
+        tokio::spawn(async move {
+            drop(task.await);
+            node.is_stalled.send_replace(false);
+        });
+        Err(Errno::IO)
+    }
+
+    async fn run_steps(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        mut file: LockedFile,
+        first: FileStep,
+    ) -> FsResult<LockedFile> {
+        let (mut next, mut turn, mut failure) = (Some(first), None, None);
+        let known = self.names.lock().last_place(node.id).cloned();
+        if let Some(place) = known.filter(|_| !file.core.is_new()) {
+            file.place = place;
+        }
+        while let Some(step) = next {
+            let executed = self.execute(node, &mut file, &step, &mut turn).await;
+            let (outcome, errno) = judge(executed, &step, file.draft.is_some());
+            tracing::trace!(file = %file.attributes.inode, ?step, ?outcome, "step");
+            if !file.core.finish_step(&step, outcome) {
+                tracing::warn!(name = %file.place.name, file = %file.attributes.inode, %errno, "cannot store a file");
+                failure = failure.or(Some(errno));
+            }
+            self.note_state(node, &mut file);
+            next = file.core.next_step();
+        }
+        self.note_state(node, &mut file);
+        if node.is_outdated.load(Ordering::Acquire) {
+            let (fs, node) = (self.clone(), node.clone());
+            tokio::spawn(async move { fs.drop_outdated_pages(&node).await });
+        }
+        failure.map_or(Ok(file), Err)
+    }
+
+    /// Brings what the mount keeps beside the core in line with it.
+    fn note_state(&self, node: &FileNode, file: &mut FileState) {
+        if file.core.unsaved().is_none() {
+            file.content.clear();
+            file.mtime = None;
+        }
+        if !file.core.has_draft() {
+            file.draft = None;
+        }
+        if file.core.is_nameless() {
+            file.attributes.links = 0;
+        }
+        node.update_view(file);
+        if !file.core.is_new() {
+            self.files.leave_name(&file.place, node);
+        }
+    }
+
+    async fn execute(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
+        step: &FileStep,
+        turn: &mut Option<CommitTurn>,
+    ) -> StepResult<ContentStamp> {
+        let (client, inode) = (&self.cluster.client, file.attributes.inode);
+        let mut target = CommitTarget {
+            dir: self.cluster.inside(file.place.dir),
+            file: inode,
+            draft: None,
+            turn: turn.as_ref(),
+            mtime: file.mtime,
+        };
+        let stored = match *step {
+            FileStep::SaveDraft(fate) => return self.save_draft(node, file, fate).await,
+            FileStep::RenewDraft(fate) => {
+                file.draft.as_ref().ok_or(Errno::IO)?.renew(fate).await?;
+                return Ok(file.attributes.content());
+            }
+            FileStep::EndDraft(fate) => return self.end_draft(node, file, fate).await,
+            FileStep::FindDraft => {
+                let saved = file.content.base.as_ref().ok_or(Errno::IO)?;
+                let (mut holder, mut saved) = (saved.inode(), saved.content());
+                match client.open_version(holder, saved.version).await {
+                    // It was shown, and is a version of the file. An empty one may also be gone.
+                    Err(ClientError::Refused(_)) => (holder, saved.version) = (inode, holder),
+                    set_aside_or_named => drop(set_aside_or_named?),
+                }
+                file.content.base = Some(client.reader(holder, None, saved));
+                return Ok(saved);
+            }
+            FileStep::Append(_, Some(fate)) | FileStep::ReplaceDraft(fate) => {
+                let draft = file.draft.as_ref().ok_or(Errno::IO)?;
+                let (at_deadline, cookie) = (fate, draft.cookie);
+                target.file = draft.file;
+                target.draft = Some(DraftAccess {
+                    cookie,
+                    at_deadline,
+                });
+                draft.expect(DraftFate::SetAside).await;
+                let saved = self.commit(file, step, target).await?;
+                file.draft.as_ref().ok_or(Errno::IO)?.expect(fate).await;
+                return Ok(self.rebase(file, &saved, Some(cookie)));
+            }
+            FileStep::Append(_, None)
+            | FileStep::Extend(_)
+            | FileStep::Replace(_)
+            | FileStep::Merge(_) => self.commit(file, step, target).await?,
+            FileStep::FetchCurrent => {
+                if turn.is_none() {
+                    *turn = Some(client.take_turn(inode).await?);
+                }
+                return Ok(client.stat(inode).await?.content());
+            }
+            FileStep::Join => return self.join(node, file).await,
+            FileStep::Touch => {
+                let change = AttributeChange {
+                    mtime: Some(file.mtime.map_or(NewTime::Now, NewTime::At)),
+                    ..AttributeChange::default()
+                };
+                file.attributes = match client.set_attributes(inode, change).await {
+                    // An identity may truncate a file that it does not own.
+                    Err(ClientError::Refused(Refusal::Denied(_))) => client.stat(inode).await?,
+                    touched => touched?,
+                };
+                return Ok(file.attributes.content());
+            }
+            FileStep::Reload => client.stat(inode).await?,
+        };
+        let before = file.content.base.as_ref().map(|base| base.content());
+        let is_known = before.is_some_and(|before| before.version == stored.version);
+        if !is_known && !matches!(step, FileStep::Replace(_)) {
+            node.is_outdated.store(true, Ordering::Release);
+        }
+        file.attributes = stored;
+        Ok(self.rebase(file, &stored, None))
+    }
+
+    /// Makes the content of an inode the base.
+    fn rebase(
+        &self,
+        file: &mut FileState,
+        of: &Attributes,
+        cookie: Option<Cookie>,
+    ) -> ContentStamp {
+        let base = file.content.base.as_ref();
+        let is_same =
+            base.is_some_and(|base| (base.inode(), base.content()) == (of.inode, of.content()));
+        if !is_same || cookie.is_some() || file.draft.is_some() {
+            file.content.base = Some(self.cluster.client.reader(of.inode, cookie, of.content()));
+        }
+        of.content()
+    }
+
+    async fn commit(
+        &self,
+        file: &mut FileState,
+        step: &FileStep,
+        target: CommitTarget<'_>,
+    ) -> StepResult<Attributes> {
+        let client = &self.cluster.client;
+        let base = file.content.base.clone();
+        let (current, keep) = match step {
+            FileStep::Append(range, _) => {
+                let bytes = file.content.read(&file.core, range.clone()).await?;
+                let patient = client.with_timeout(APPEND_MAX);
+                return Ok(patient.append_to(target, &bytes).await?);
+            }
+            FileStep::Extend(range) => {
+                let bytes = file.content.read(&file.core, range.clone()).await?;
+                let base = base.ok_or(Errno::IO)?;
+                return Ok(client.extend(target, &base, &bytes).await?);
+            }
+            FileStep::Merge(current) => {
+                let current = client.reader(target.file, None, *current);
+                (Some(current), KeepOld::Always)
+            }
+            FileStep::Replace(keep) => (None, *keep),
+            _of_draft => (None, KeepOld::Sometimes),
+        };
+        let expected = current.as_ref().or(base.as_ref()).map(|old| old.content());
+        let old = ReplacedContent {
+            base: expected.filter(|_| target.draft.is_none()),
+            place: self.cluster.place(&file.place),
+            keep,
+        };
+        if current.is_none()
+            && let Some((stream, _)) = file.content.sealed_stream(&file.core, target.file).await?
+        {
+            return Ok(stream.replace(target, old).await?);
+        }
+        let mut writer = client.create_content(target.dir, target.file);
+        file.content
+            .upload(&file.core, current, &mut writer)
+            .await?;
+        Ok(writer.replace(target, old).await?)
+    }
+
+    async fn save_draft(
+        self: &Arc<Self>,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
+        at_deadline: DraftFate,
+    ) -> StepResult<ContentStamp> {
+        let (client, place) = (&self.cluster.client, self.cluster.place(&file.place));
+        let replaces = (!file.core.is_new()).then_some(file.attributes.inode);
+        let near = replaces.unwrap_or(place.dir);
+        let attributes = (new_attributes(&file.attributes), file.attributes.ctime);
+        let fresh = || client.create_content(place.dir, near);
+        file.content
+            .inode
+            .take_if(|inode| inode.shard() != near.shard());
+        let terms = DraftTerms {
+            owner: client.id(),
+            place: place.clone(),
+            replaces,
+            at_deadline,
+        };
+        let (mut spare, mut own) = (fresh(), None);
+        let saved = async {
+            let (content, inode) = match file.content.sealed_stream(&file.core, near).await? {
+                Some(both) => both,
+                None => {
+                    own = file.content.inode.take_if(|inode| inode.is_empty());
+                    let content = own.as_mut().unwrap_or(&mut spare);
+                    file.content.upload(&file.core, None, content).await?;
+                    (content, file.content.inode.as_mut())
+                }
+            };
+            let (draft, content) = match inode {
+                Some(inode) => (inode, Some(content)),
+                None => (content, None),
+            };
+            for (name, value) in file
+                .xattrs
+                .clone()
+                .into_iter()
+                .filter(|_| replaces.is_none())
+            {
+                draft.set_xattr(Xattr { name, value }).await?;
+            }
+            StepResult::Ok(draft.save_draft(content, attributes, terms).await?)
+        };
+        let saved = saved.await;
+        // After a refusal a new file keeps its inode, and with it its reserved name.
+        let inode = own.or(file.content.inode.take());
+        let is_usable = !matches!(
+            saved,
+            Err(StepError::Cluster(ClientError::Refused(
+                Refusal::Expired | Refusal::NotFound
+            )))
+        );
+        file.content.inode = inode.filter(|_| saved.is_err() && is_usable);
+        let (draft, saved) = saved?;
+        if replaces.is_none() {
+            self.become_inode(node, file, saved.inode);
+        }
+        let cookie = draft.cookie;
+        file.draft = Some(self.keep_draft(draft));
+        Ok(self.rebase(file, &saved, Some(cookie)))
+    }
+
+    async fn end_draft(
+        &self,
+        node: &Arc<FileNode>,
+        file: &mut FileState,
+        fate: DraftFate,
+    ) -> StepResult<ContentStamp> {
+        let draft = file.draft.as_ref().ok_or(Errno::IO)?.saved().await;
+        let ended = self.cluster.client.end_draft(draft, fate).await?;
+        match fate {
+            DraftFate::Show => {
+                self.become_inode(node, file, ended.inode);
+                file.attributes = ended;
+            }
+            DraftFate::SetAside if file.core.gives_draft_up() && ended.size > 0 => {
+                mount_metrics::count_set_aside();
+                let path = self.names.lock().path(&file.place);
+                let replace = if file.core.is_new() { "" } else { " --replace" };
+                tracing::warn!(
+                    bytes = ended.size,
+                    "the writer of {path} has not finished, so its content is kept as an old version: \
+                     `eggscli undelete{replace} {path}` brings it back"
+                );
+            }
+            DraftFate::SetAside => {}
+        }
+        Ok(self.rebase(file, &ended, None))
+    }
+
+    async fn join(&self, node: &Arc<FileNode>, file: &mut FileState) -> StepResult<ContentStamp> {
+        file.closing = None; // the other host may have to recall this one
+        let (client, place) = (&self.cluster.client, self.cluster.place(&file.place));
+        let found = match client.lookup(place.dir, &place.name).await {
+            Err(error) if error.is_not_found() => {
+                return Err(ClientError::Refused(Refusal::Changed).into());
+            }
+            found => found?.attributes.ok_or(Errno::IO)?,
+        };
+        if found.inode.kind() != eggs_proto::InodeKind::File {
+            return Err(Errno::EXIST.into());
+        }
+        self.become_inode(node, file, found.inode);
+        file.attributes = Attributes {
+            mtime: file.attributes.mtime,
+            ..found
+        };
+        Ok(found.content())
+    }
+
+    fn become_inode(&self, node: &Arc<FileNode>, file: &mut FileState, inode: InodeId) {
+        if std::mem::replace(&mut file.attributes.inode, inode) != inode {
+            self.files.move_node(node, inode);
+        }
+    }
+
+    /// Makes the kernel drop the pages of a node if they are of other content. That waits for reads
+    /// under way, so the caller has no turn at the file and answers no read or write of it.
+    pub(crate) async fn drop_outdated_pages(&self, node: &FileNode) {
+        let _dropping = node.dropping_pages.lock().await;
+        if node.is_outdated.swap(false, Ordering::AcqRel) {
+            self.drop_pages(node.id, 0..0).await;
+        }
+    }
+}
+
+/// What the result of a step means, and the error for a program if the mount gives up.
+fn judge(
+    executed: StepResult<ContentStamp>,
+    step: &FileStep,
+    has_draft: bool,
+) -> (StepOutcome, Errno) {
+    let is_about_draft = has_draft && *step != FileStep::FindDraft;
+    let may_conflict = matches!(
+        step,
+        FileStep::Extend(_) | FileStep::Replace(_) | FileStep::Merge(_) | FileStep::Join
+    );
+    match executed {
+        Ok(content) => (StepOutcome::Done(content), Errno::IO),
+        Err(StepError::Cluster(ClientError::Refused(Refusal::Exists))) => {
+            (StepOutcome::NameTaken, Errno::EXIST)
+        }
+        Err(
+            StepError::Cluster(ClientError::Refused(Refusal::Changed | Refusal::NoSnapshot))
+            | StepError::Local(Errno::STALE),
+        ) if may_conflict => (StepOutcome::Outdated, Errno::BUSY),
+        Err(StepError::Cluster(ClientError::Refused(
+            Refusal::NotTransient | Refusal::NotFound | Refusal::BadCookie,
+        ))) if is_about_draft => (StepOutcome::DraftEnded, Errno::IO),
+        // The step could not read the draft that it builds on.
+        Err(StepError::Local(Errno::NOENT | Errno::STALE)) if is_about_draft => {
+            (StepOutcome::DraftEnded, Errno::IO)
+        }
+        Err(StepError::Cluster(error)) => (StepOutcome::Failed, told(error)),
+        Err(StepError::Local(errno)) => (StepOutcome::Failed, errno),
+    }
+}
+
+const fn new_attributes(of: &Attributes) -> NewAttributes {
+    NewAttributes {
+        mode: of.mode,
+        uid: of.uid,
+        gid: of.gid,
+        mtime: Some(of.mtime),
+        atime: Some(of.atime),
+    }
+}

@@ -1,0 +1,46 @@
+//! What the policy `edit` lets a handle do. It is decided in `open`, so that a refused program has
+//! changed nothing and a commit never fails because of the policy.
+
+use eggs_proto::EditPolicy;
+
+/// How a program has opened a file for writing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WriteMode {
+    /// With `O_APPEND`.
+    Append,
+    /// With `O_WRONLY`. Editors open a file like this and then truncate it.
+    WriteOnly,
+    /// With `O_RDWR`.
+    ReadWrite,
+}
+
+/// The rights of a handle that writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WriteAccess {
+    /// How it was opened.
+    pub mode: WriteMode,
+    /// It may not change stored bytes before this offset, until the file is truncated to nothing.
+    pub fixed_bytes: u64,
+}
+
+impl WriteAccess {
+    /// The rights to a file that has no stored byte, or that the open truncates.
+    pub const fn free(mode: WriteMode) -> Self {
+        Self {
+            mode,
+            fixed_bytes: 0,
+        }
+    }
+
+    /// The rights to a file with `size` bytes of content. `None` if the open fails with `EROFS`.
+    pub const fn by_policy(policy: EditPolicy, mode: WriteMode, size: u64) -> Option<Self> {
+        let fixed_bytes = match (policy, mode) {
+            (EditPolicy::On, _) => 0,
+            (EditPolicy::Append, WriteMode::Append | WriteMode::WriteOnly) => size,
+            (EditPolicy::Off, WriteMode::WriteOnly) => u64::MAX,
+            (EditPolicy::Off, WriteMode::Append)
+            | (EditPolicy::Off | EditPolicy::Append, WriteMode::ReadWrite) => return None,
+        };
+        Some(Self { mode, fixed_bytes })
+    }
+}

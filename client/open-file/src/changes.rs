@@ -1,0 +1,85 @@
+//! Which bytes of a file differ from some base.
+
+use std::ops::Range;
+
+use rangemap::RangeSet;
+
+/// The changes of a file. They can be laid over any content.
+///
+/// **Invariant:** a byte is the written one if there is one, else that of the base as far as the
+/// file was never cut, else zero.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChangedBytes {
+    written: RangeSet<u64>,
+    /// The smallest size to which the file was cut.
+    cut: Option<u64>,
+    /// The size that the changes themselves need.
+    end: u64,
+}
+
+/// Where a range of a changed file comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ByteSource {
+    /// The content below the changes.
+    Base,
+    /// A program has written it.
+    Written,
+    /// Nowhere: it is zeros.
+    Hole,
+}
+
+impl ChangedBytes {
+    pub(crate) fn write(&mut self, range: Range<u64>) {
+        self.end = self.end.max(range.end);
+        self.written.insert(range);
+    }
+
+    pub(crate) fn cut(&mut self, size: u64) {
+        self.written.remove(size..u64::MAX);
+        self.cut = Some(self.cut.map_or(size, |cut| cut.min(size)));
+        self.end = size;
+    }
+
+    pub(crate) fn extend(&mut self, size: u64) {
+        self.end = self.end.max(size);
+    }
+
+    /// Returns true if nothing is changed.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The number of bytes at the start that can still come from a base of this size.
+    pub fn kept_bytes(&self, base_size: u64) -> u64 {
+        self.cut.map_or(base_size, |cut| cut.min(base_size))
+    }
+
+    /// The size of the file if the base has this size.
+    pub fn size(&self, base_size: u64) -> u64 {
+        self.end.max(self.kept_bytes(base_size))
+    }
+
+    /// The ranges that programs have written, in order.
+    pub fn written(&self) -> impl Iterator<Item = Range<u64>> {
+        self.written.iter().cloned()
+    }
+
+    /// The longest start of a range that has one source. The range is not empty.
+    pub fn first_piece(&self, range: &Range<u64>, base_size: u64) -> (Range<u64>, ByteSource) {
+        let (from, first) = (range.start, self.written.overlapping(range).next());
+        if let Some(written) = first.filter(|written| written.start <= from) {
+            return (from..written.end.min(range.end), ByteSource::Written);
+        }
+        let end = first.map_or(range.end, |written| written.start);
+        match self.kept_bytes(base_size) {
+            kept if from < kept => (from..end.min(kept), ByteSource::Base),
+            _ => (from..end, ByteSource::Hole),
+        }
+    }
+
+    /// The written bytes, if they directly follow a base of this size and nothing else has changed.
+    pub(crate) fn growth(&self, base_size: u64) -> Option<Range<u64>> {
+        let only = self.written.first().filter(|_| self.written.len() == 1)?;
+        (self.cut.is_none() && *only == (base_size..self.end)).then(|| only.clone())
+    }
+}

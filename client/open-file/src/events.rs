@@ -1,0 +1,302 @@
+//! What the kernel tells about an open file. The shell executes the steps after each event.
+
+use std::ops::Range;
+
+use eggs_proto::ContentStamp;
+use eggs_proto::shard::DraftFate;
+
+use crate::access::{WriteAccess, WriteMode};
+use crate::changes::ChangedBytes;
+use crate::open_file::{FileNaming, OpenFile, StoreGoal, WriteConflict};
+use crate::replacement::{CloseKind, Replacement};
+
+/// Most writers that are told apart. With more, each `close` stores.
+const WRITERS_MAX: usize = 1024;
+/// A growing file is stored after this many bytes.
+pub(crate) const GROWTH_BYTES: u64 = 16 << 20;
+
+/// A process, as the kernel identifies its table of descriptors. That works in containers, too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TableOwner(pub u64);
+
+impl TableOwner {
+    /// Any process: the kernel names none for a mapped page, a copied range or a truncation.
+    pub const UNKNOWN: Self = Self(0);
+}
+
+/// Where a write goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WritePosition {
+    /// To this offset.
+    At(u64),
+    /// To the end of the file.
+    End,
+    /// To the end, and the last request may have been the first part of the same system call.
+    EndContinued,
+}
+
+/// A process closes one descriptor: FLUSH. The kernel does not say whether it is the last one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DescriptorClose {
+    /// The process.
+    pub owner: TableOwner,
+    /// Whether it has created or truncated the file. True if the mount cannot see it.
+    pub began: bool,
+    /// Whether a signal is killing it. False if the mount cannot see it.
+    pub killed: bool,
+    /// Whether it still has the file as its standard output or error.
+    pub redirects: bool,
+}
+
+impl OpenFile {
+    /// A handle was opened for writing. An appender needs the name, so that all hosts append to one
+    /// inode.
+    pub fn opened(&mut self, handle: u64, access: WriteAccess) {
+        self.handles.insert(handle, access);
+        if access.mode == WriteMode::Append {
+            self.show();
+        }
+    }
+
+    /// Comes before [`OpenFile::wrote`], with the steps in between. The end of the file may move
+    /// meanwhile.
+    pub fn prepare_write(&mut self, position: WritePosition) {
+        if let Some(replacement) = &mut self.replacement {
+            replacement.closed = None; // the saved draft is no longer the whole file
+        }
+        let Some(unsaved) = &self.unsaved else {
+            return;
+        };
+        let base = self.base_size();
+        let grown = unsaved.growth(base).map_or(0, |range| range.end - base);
+        let is_due = match position {
+            WritePosition::EndContinued if self.appended => grown >= 4 * GROWTH_BYTES,
+            WritePosition::End if self.appended => grown >= GROWTH_BYTES,
+            _ if self.draft.is_some() => base > 0 && grown >= GROWTH_BYTES,
+            // Appends and other changes are merged differently, so they are not stored together.
+            _ => self.appended != self.appends(position),
+        };
+        if is_due {
+            self.store();
+        }
+    }
+
+    /// The offset of a write.
+    pub fn offset_of(&self, position: WritePosition) -> u64 {
+        match position {
+            WritePosition::At(offset) => offset,
+            WritePosition::End | WritePosition::EndContinued => self.size(),
+        }
+    }
+
+    /// A process has written `len` bytes, at least one.
+    pub fn wrote(&mut self, owner: TableOwner, position: WritePosition, len: u64) {
+        let offset = self.offset_of(position);
+        let range: Range<u64> = offset..offset.saturating_add(len);
+        self.appended = self.appends(position);
+        self.change(owner, |changes| changes.write(range.clone()));
+    }
+
+    /// Comes before [`OpenFile::replace`] and [`OpenFile::resize`], with the steps in between. What
+    /// a `close` or `fsync` has acknowledged does not vanish with the draft.
+    pub fn prepare_resize(&mut self, size: u64) {
+        let is_new = self.is_new();
+        match &mut self.replacement {
+            Some(old) if size == 0 && self.draft.is_some() && self.base.is_some_and(has_bytes) => {
+                if old.at_deadline(is_new) == DraftFate::Show {
+                    self.show();
+                } else {
+                    self.conflict = Some(WriteConflict::DraftEmptied);
+                }
+            }
+            Some(_) | None => self.prepare_write(WritePosition::At(size)),
+        }
+    }
+
+    /// A process has opened the file with `O_TRUNC`. The new content is hidden until the last
+    /// close, unless a process appends to the file.
+    pub fn replace(&mut self) {
+        if !self.has_appenders() {
+            self.replacement = Some(Replacement {
+                overwrites: true,
+                ..Replacement::default()
+            });
+        }
+        self.cut(0);
+        if self.replacement.is_some() {
+            self.writers.clear();
+        }
+    }
+
+    /// Comes before [`OpenFile::replace`] if the mount has not followed the file, which now has
+    /// this content in the cluster. Truncating it is no longer a mere change of its time.
+    pub fn replaces(&mut self, current: ContentStamp) {
+        if current.size > 0 && self.draft.is_none() && self.base_size() == 0 {
+            self.base = None;
+        }
+    }
+
+    /// A process has given the file a size through a handle.
+    pub fn resize(&mut self, handle: u64, size: u64) {
+        let mode = self.handles.get(&handle).map(|access| access.mode);
+        if size == 0 && mode == Some(WriteMode::WriteOnly) && self.size() > 0 {
+            self.replace();
+        } else if size < self.size() {
+            self.cut(size);
+        } else if size > self.size() {
+            self.appended = false;
+            self.change(TableOwner::UNKNOWN, |changes| changes.extend(size));
+        }
+    }
+
+    /// FLUSH. The close of a writer stores. That of a process that has only inherited the
+    /// descriptor costs nothing.
+    pub fn closed(&mut self, close: DescriptorClose) {
+        let wrote = [close.owner, TableOwner::UNKNOWN];
+        let wrote = wrote.iter().any(|owner| self.writers.contains(owner));
+        let is_empty = self.size() == 0;
+        let Some(replacement) = &mut self.replacement else {
+            if wrote {
+                self.store();
+            }
+            return;
+        };
+        replacement.redirected |= close.redirects;
+        // A shell has just moved the descriptor. There is nothing to save, and a close follows.
+        let is_redirection = close.redirects && is_empty;
+        // A killed process that may only have inherited the descriptor takes no close back.
+        let is_bystander = !close.began && !self.writers.contains(&close.owner);
+        let is_finished = replacement.closed == Some(CloseKind::InPeace);
+        if close.killed && is_bystander && is_finished {
+            return;
+        }
+        if (wrote || close.began) && !is_redirection {
+            replacement.closed = Some(if close.killed {
+                CloseKind::Killed
+            } else {
+                CloseKind::InPeace
+            });
+            self.store();
+        }
+    }
+
+    /// Another host has taken the name of a new file since its draft was saved. Joining that file
+    /// in a `close` keeps the last RELEASE a single step, which a recall can wait for.
+    pub fn lost_name(&mut self) {
+        self.conflict = Some(WriteConflict::NameTaken);
+        self.store();
+    }
+
+    /// `fsync`.
+    pub fn synced(&mut self) {
+        if let Some(replacement) = &mut self.replacement {
+            replacement.synced = true;
+        }
+        self.store();
+    }
+
+    /// Makes all changes durable.
+    pub fn store(&mut self) {
+        self.aim_at(StoreGoal::Durable);
+    }
+
+    /// Makes all changes visible, because a program renames or links the file.
+    pub fn show(&mut self) {
+        self.aim_at(StoreGoal::Shown);
+    }
+
+    /// RELEASE: the last descriptor and the last mapping of a handle are gone.
+    pub fn released(&mut self, handle: u64) {
+        if self.handles.remove(&handle).is_none() || !self.handles.is_empty() {
+            return;
+        }
+        let replacement = self.replacement.as_ref();
+        self.aim_at(match replacement.map(|new| new.at_release(self.is_new())) {
+            Some(DraftFate::SetAside) => StoreGoal::SetAside,
+            Some(DraftFate::Show) | None => StoreGoal::Shown,
+        });
+    }
+
+    /// A program wants a lock. All hosts have to lock one inode.
+    pub fn prepare_lock(&mut self) {
+        if self.is_new() {
+            self.aim_at(StoreGoal::Named);
+        }
+    }
+
+    /// A program has got a lock, or opens the file. It sees what other hosts have committed.
+    pub fn refresh(&mut self) {
+        if self.replacement.is_none() {
+            self.store();
+        }
+        self.reloads = true;
+    }
+
+    /// A program is about to give up an exclusive lock. The next holder sees what it wrote, unless
+    /// it was killed within a replacement.
+    pub fn prepare_unlock(&mut self) {
+        let replacement = self.replacement.as_ref();
+        if replacement.is_none_or(|new| new.at_release(self.is_new()) == DraftFate::Show) {
+            self.show();
+        }
+    }
+
+    /// The cluster shows this content. Returns true if another host has appended to the base, which
+    /// now follows.
+    pub fn grew(&mut self, content: ContentStamp) -> bool {
+        let continues =
+            |base: ContentStamp| base.version == content.version && base.size < content.size;
+        let follows = !self.differs_from_cluster() && self.base.is_some_and(continues);
+        if follows {
+            self.base = Some(content);
+        }
+        follows
+    }
+
+    /// A program has removed the name of a new file, or has renamed another file over it.
+    pub fn unlinked(&mut self) {
+        if self.is_new() {
+            self.naming = FileNaming::Nameless;
+        }
+    }
+
+    /// A program gives a nameless file a name. If that is taken, the steps fail and the file stays
+    /// nameless.
+    pub fn linked(&mut self) {
+        (self.naming, self.needs_free_name) = (FileNaming::New, true);
+        self.replacement.get_or_insert_default();
+        self.unsaved.get_or_insert_default();
+        self.show();
+    }
+
+    /// Returns true if a write goes to the end of the file, wherever other hosts have moved that.
+    pub fn appends(&self, position: WritePosition) -> bool {
+        let is_at_end = !matches!(position, WritePosition::At(_));
+        is_at_end && self.replacement.is_none() && self.naming == FileNaming::Shown
+    }
+
+    fn cut(&mut self, size: u64) {
+        if size == 0 {
+            for access in self.handles.values_mut() {
+                access.fixed_bytes = 0;
+            }
+        }
+        self.appended = false;
+        self.change(TableOwner::UNKNOWN, |changes| changes.cut(size));
+    }
+
+    fn change(&mut self, owner: TableOwner, change: impl Fn(&mut ChangedBytes)) {
+        change(self.unsaved.get_or_insert_default());
+        change(&mut self.unshown);
+        let is_crowded = self.writers.len() >= WRITERS_MAX;
+        self.writers.insert(if is_crowded {
+            TableOwner::UNKNOWN
+        } else {
+            owner
+        });
+    }
+}
+
+const fn has_bytes(content: ContentStamp) -> bool {
+    content.size > 0
+}

@@ -1,0 +1,33 @@
+//! The decisions of a mount about its open files: when content is stored, when other hosts see it,
+//! and how the changes of two hosts are merged (ADR 67).
+//!
+//! The crate has no I/O, no clock and no process numbers. A shell tells an [`OpenFile`] what the
+//! kernel asks for. It then executes each [`FileStep`] of [`OpenFile::next_step`] and reports the
+//! [`StepOutcome`], until no step is left. Only then does it answer the kernel. `eggsfuse` and the
+//! simulator are such shells. `docs/design/life-of-a-file.md` has a diagram.
+//!
+//! **Invariant:** when the steps of a `close` by a writer or of an `fsync` have succeeded, all that
+//! was written before is in the file, in a draft or in an old version.
+//!
+//! **Invariant:** a replacement is shown only after its last writer is released, or because a
+//! program has renamed, linked, locked, unlocked or appended to the file.
+//!
+//! **Invariant:** a change is committed only on top of the current content. So it never undoes what
+//! another host has written elsewhere in the file.
+
+mod access;
+mod changes;
+mod events;
+mod locks;
+mod open_file;
+mod replacement;
+mod steps;
+#[cfg(test)]
+mod tests;
+
+pub use access::{WriteAccess, WriteMode};
+pub use changes::{ByteSource, ChangedBytes};
+pub use events::{DescriptorClose, TableOwner, WritePosition};
+pub use locks::{FileLocks, HeldLock, LockRequest};
+pub use open_file::{NewFile, OpenFile};
+pub use steps::{FileStep, StepOutcome};

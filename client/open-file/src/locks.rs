@@ -1,0 +1,112 @@
+//! The advisory locks that the processes of one mount have of one file (ADR 68).
+//!
+//! The mount keeps its processes apart by this table. The shard keeps the mounts apart by
+//! [`FileLocks::ranges`]. Splitting and conversion follow fcntl(2).
+//!
+//! **Invariant:** no two owners have conflicting locks, and those of one owner do not overlap.
+
+use eggs_proto::shard::{LockKind, LockRange};
+
+/// A lock of this mount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldLock {
+    /// A process for a record lock of POSIX, otherwise an open file.
+    pub owner: u64,
+    /// The handle through which it was taken. The lock ends with it at the latest.
+    pub handle: u64,
+    /// The process, for `F_GETLK`.
+    pub process: u32,
+    /// What is locked, and how.
+    pub range: LockRange,
+}
+
+/// A change of the locks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LockRequest {
+    /// Takes a lock, in place of those that its owner has of these bytes.
+    Take(HeldLock),
+    /// Ends the locks that an owner has of these bytes, of either kind.
+    End(u64, LockRange),
+    /// Ends the locks of a handle.
+    Release(u64),
+}
+
+/// The locks of one file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FileLocks(Vec<HeldLock>);
+
+impl FileLocks {
+    /// A lock of another owner that conflicts with this one.
+    pub fn conflict(&self, wanted: &HeldLock) -> Option<HeldLock> {
+        let mut others = self.0.iter().filter(|held| held.owner != wanted.owner);
+        others
+            .find(|held| held.range.conflicts_with(&wanted.range))
+            .copied()
+    }
+
+    /// The locks after a request, or the lock that is in its way.
+    pub fn after(&self, request: LockRequest) -> Result<Self, HeldLock> {
+        let mut next = self.clone();
+        match request {
+            LockRequest::Take(wanted) => {
+                self.conflict(&wanted).map_or(Ok(()), Err)?;
+                next.remove(wanted.owner, &wanted.range);
+                next.0.push(wanted);
+            }
+            LockRequest::End(owner, range) => next.remove(owner, &range),
+            LockRequest::Release(handle) => next.0.retain(|held| held.handle != handle),
+        }
+        Ok(next)
+    }
+
+    /// Returns true if there is no lock.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns true if other hosts can lock bytes after the change to `next` that this mount had to
+    /// itself. Its changes have to be visible before.
+    pub fn lets_others_in(&self, next: &Self) -> bool {
+        let left = next.ranges();
+        let stays = |old: &LockRange| {
+            left.iter().any(|new| {
+                (new.space, new.kind) == (old.space, old.kind)
+                    && new.first <= old.first
+                    && old.last <= new.last
+            })
+        };
+        let before = self.ranges();
+        let mut exclusive = before.iter().filter(|old| old.kind == LockKind::Exclusive);
+        !exclusive.all(stays)
+    }
+
+    /// What this mount holds against other hosts, in as few ranges as possible.
+    pub fn ranges(&self) -> Vec<LockRange> {
+        let mut all: Vec<_> = self.0.iter().map(|held| held.range).collect();
+        all.sort_by_key(|range| (range.space, range.kind, range.first));
+        all.dedup_by(|next, kept| {
+            let joins = (next.space, next.kind) == (kept.space, kept.kind)
+                && next.first <= kept.last.saturating_add(1);
+            if joins {
+                kept.last = kept.last.max(next.last);
+            }
+            joins
+        });
+        all
+    }
+
+    fn remove(&mut self, owner: u64, gone: &LockRange) {
+        let meant = |held: &mut HeldLock| held.owner == owner && held.range.overlaps(gone);
+        for held in self.0.extract_if(.., meant).collect::<Vec<_>>() {
+            let (mut before, mut after) = (held, held);
+            if held.range.first < gone.first {
+                before.range.last = gone.first - 1;
+                self.0.push(before);
+            }
+            if gone.last < held.range.last {
+                after.range.first = gone.last + 1;
+                self.0.push(after);
+            }
+        }
+    }
+}

@@ -1,0 +1,226 @@
+//! The state of one open file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eggs_proto::ContentStamp;
+use eggs_proto::shard::DraftFate;
+
+use crate::access::{WriteAccess, WriteMode};
+use crate::changes::ChangedBytes;
+use crate::events::TableOwner;
+use crate::replacement::Replacement;
+
+/// A file that processes of one mount have open. They share its content.
+///
+/// Its content is a stored *base* with *unsaved* changes on top. The base is the draft if there is
+/// one, and otherwise the file as this mount last saw it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenFile {
+    pub(crate) naming: FileNaming,
+    /// Whether a new file may not join another one with its name.
+    pub(crate) needs_free_name: bool,
+    /// `None` until a new file is first stored, and after an empty draft was set aside.
+    pub(crate) base: Option<ContentStamp>,
+    /// The changes since the base was stored. `None` if there is nothing to store.
+    pub(crate) unsaved: Option<ChangedBytes>,
+    /// Whether the unsaved bytes belong at the end of the file, wherever that is by now.
+    pub(crate) appended: bool,
+    /// The changes that other hosts do not see yet, saved or not.
+    pub(crate) unshown: ChangedBytes,
+    /// Set if the changes are hidden until the last close. Otherwise each store shows them.
+    pub(crate) replacement: Option<Replacement>,
+    /// Set while there is a draft, to what the shard would do with it at its deadline.
+    pub(crate) draft: Option<DraftFate>,
+    pub(crate) handles: BTreeMap<u64, WriteAccess>,
+    /// The processes whose `close` has to store.
+    pub(crate) writers: BTreeSet<TableOwner>,
+    pub(crate) goal: StoreGoal,
+    pub(crate) conflict: Option<WriteConflict>,
+    /// The number of conflicts on the way to the current goal.
+    pub(crate) conflicts: u32,
+    /// Whether the base has to be fetched again once nothing is unshown.
+    pub(crate) reloads: bool,
+    /// Whether a step has failed, so that no further one follows before the next event.
+    pub(crate) waits: bool,
+}
+
+/// How a new file is created.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NewFile {
+    /// With `O_TRUNC` or `O_EXCL`: it replaces a file that another host creates meanwhile.
+    Overwriting,
+    /// With neither: it is merged with such a file.
+    Merging,
+    /// With `O_TMPFILE`.
+    Nameless,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FileNaming {
+    /// The cluster knows the file.
+    Shown,
+    /// Only this mount knows its name.
+    New,
+    /// It has no name, and the cluster is not going to know it.
+    Nameless,
+}
+
+/// What the steps have to achieve. Each goal includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum StoreGoal {
+    None,
+    /// All changes are durable.
+    Durable,
+    /// The name of the file leads all hosts to one inode.
+    Named,
+    /// The replacement is shown.
+    Shown,
+    /// The replacement is an old version.
+    SetAside,
+}
+
+/// What keeps the mount from going straight to its goal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WriteConflict {
+    /// Another file has the name of the new one.
+    NameTaken,
+    /// A program empties the file, so the draft is no longer its future.
+    DraftEmptied,
+    /// The draft has ended by its deadline.
+    DraftLost,
+    /// The file no longer has the content of the base.
+    Outdated,
+    /// It has this content.
+    MergesWith(ContentStamp),
+}
+
+impl OpenFile {
+    /// A file that the cluster has, with this content.
+    pub fn existing(content: ContentStamp) -> Self {
+        Self {
+            naming: FileNaming::Shown,
+            needs_free_name: false,
+            base: Some(content),
+            unsaved: None,
+            appended: false,
+            unshown: ChangedBytes::default(),
+            replacement: None,
+            draft: None,
+            handles: BTreeMap::new(),
+            writers: BTreeSet::new(),
+            goal: StoreGoal::None,
+            conflict: None,
+            conflicts: 0,
+            reloads: false,
+            waits: false,
+        }
+    }
+
+    /// An empty file that only this mount knows so far.
+    pub fn new(how: NewFile) -> Self {
+        let nothing = ContentStamp {
+            version: eggs_proto::InodeId::ROOT,
+            size: 0,
+        };
+        Self {
+            naming: match how {
+                NewFile::Overwriting | NewFile::Merging => FileNaming::New,
+                NewFile::Nameless => FileNaming::Nameless,
+            },
+            base: None,
+            unsaved: Some(ChangedBytes::default()),
+            replacement: Some(Replacement {
+                overwrites: how != NewFile::Merging,
+                ..Replacement::default()
+            }),
+            ..Self::existing(nothing)
+        }
+    }
+
+    /// The size of the file for the processes of this mount, in bytes.
+    pub fn size(&self) -> u64 {
+        let base = self.base_size();
+        self.unsaved.as_ref().map_or(base, |new| new.size(base))
+    }
+
+    /// The size of the base, in bytes.
+    pub fn base_size(&self) -> u64 {
+        self.base.map_or(0, |base| base.size)
+    }
+
+    /// The changes on top of the base, if there are any to store.
+    pub const fn unsaved(&self) -> Option<&ChangedBytes> {
+        self.unsaved.as_ref()
+    }
+
+    /// The changes that [`FileStep::Merge`](crate::FileStep::Merge) lays over the current content.
+    pub const fn unshown(&self) -> &ChangedBytes {
+        &self.unshown
+    }
+
+    /// Returns true if this mount may see other content than the cluster shows. That includes a
+    /// replacement that is still empty: it must not take in what another host writes meanwhile.
+    pub fn differs_from_cluster(&self) -> bool {
+        let is_hidden = self.replacement.is_some() || self.naming != FileNaming::Shown;
+        self.unsaved.is_some() || self.draft.is_some() || is_hidden
+    }
+
+    /// Returns true if the file has a name that only this mount knows.
+    pub fn is_new(&self) -> bool {
+        self.naming == FileNaming::New
+    }
+
+    /// Returns true if the file has no name, and no other host can reach it.
+    pub fn is_nameless(&self) -> bool {
+        self.naming == FileNaming::Nameless
+    }
+
+    /// Returns true while there is a draft.
+    pub const fn has_draft(&self) -> bool {
+        self.draft.is_some()
+    }
+
+    /// Returns true if the draft is being set aside because its writer has not finished.
+    pub fn gives_draft_up(&self) -> bool {
+        self.goal == StoreGoal::SetAside && self.conflict.is_none()
+    }
+
+    /// Returns true if a handle is open for writing.
+    pub fn has_writers(&self) -> bool {
+        !self.handles.is_empty()
+    }
+
+    /// Returns true if just one is.
+    pub fn has_one_writer(&self) -> bool {
+        self.handles.len() == 1
+    }
+
+    /// Returns true if the changes are hidden until the last close.
+    pub const fn is_replacement(&self) -> bool {
+        self.replacement.is_some()
+    }
+
+    /// Returns true if appended bytes wait for [`OpenFile::store`]. Their offsets are not final, so
+    /// the shell stores them before a read. It also does so a moment after they were written.
+    pub const fn has_unsaved_appends(&self) -> bool {
+        self.unsaved.is_some() && self.appended
+    }
+
+    /// The offset before which a handle may not change stored bytes. The kernel writes mapped pages
+    /// back through any handle, so `None` asks for the most generous one.
+    pub fn fixed_bytes(&self, handle: Option<u64>) -> u64 {
+        let handles = self.handles.iter();
+        let meant = handles.filter(|(number, _)| handle.is_none_or(|handle| handle == **number));
+        let fixed = meant.map(|(_, access)| access.fixed_bytes);
+        fixed.min().unwrap_or(0)
+    }
+
+    pub(crate) fn has_appenders(&self) -> bool {
+        let mut handles = self.handles.values();
+        handles.any(|access| access.mode == WriteMode::Append)
+    }
+
+    pub(crate) fn aim_at(&mut self, goal: StoreGoal) {
+        self.goal = self.goal.max(goal);
+    }
+}

@@ -1,0 +1,298 @@
+//! What the shell has to do next, and what follows from the result.
+
+use std::ops::Range;
+
+use eggs_proto::ContentStamp;
+use eggs_proto::shard::{DraftFate, KeepOld};
+
+use crate::changes::ChangedBytes;
+use crate::events::GROWTH_BYTES;
+use crate::open_file::{FileNaming, OpenFile, StoreGoal, WriteConflict};
+use crate::replacement::Replacement;
+
+/// Most conflicts on the way to one goal. After the first one the shell has the turn.
+const CONFLICTS_MAX: u32 = 16;
+/// Content that fills an empty file becomes a new version beyond this size, in bytes.
+const FILL_BYTES_MAX: u64 = 1 << 20;
+
+/// A request to the cluster. "The content" is what the processes of this mount see.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FileStep {
+    /// Save the content as a draft, with this fate at its deadline. It is for the name if
+    /// [`OpenFile::is_new`], and for the file otherwise.
+    SaveDraft(DraftFate),
+    /// Tell the shard another fate for the deadline of the draft.
+    RenewDraft(DraftFate),
+    /// End the draft. The base is then the inode in the reply.
+    EndDraft(DraftFate),
+    /// Find the bytes that were saved in the ended draft. They are the base from now on.
+    FindDraft,
+    /// Append a range of the content, wherever the end is: to the draft with its new fate, or else
+    /// to the file.
+    Append(Range<u64>, Option<DraftFate>),
+    /// Append a range of the content to the file, if that still has the content of the base.
+    Extend(Range<u64>),
+    /// Make the content the next version of the draft, whatever that has, with its new fate.
+    ReplaceDraft(DraftFate),
+    /// Make the content the next version of the file, if that still has the content of the base.
+    Replace(KeepOld),
+    /// Take the turn, and fetch the stamp of the file's current content. The base stays.
+    FetchCurrent,
+    /// Lay [`OpenFile::unshown`] over this content, and make that the next version of the file if
+    /// it still has this content. The old version is kept.
+    Merge(ContentStamp),
+    /// Look the name up. What it refers to is the file from now on. The base stays.
+    Join,
+    /// Set the time of the file, which is empty already. The base stays.
+    Touch,
+    /// Make the file's current content the base.
+    Reload,
+}
+
+/// The result of a step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepOutcome {
+    /// It has succeeded, and the file or draft that it was about has this content.
+    Done(ContentStamp),
+    /// The file has other content than the step expected, or `Join` has found no file.
+    Outdated,
+    /// The name of a new file is in use.
+    NameTaken,
+    /// The draft has ended.
+    DraftEnded,
+    /// It has failed. The shell reports the error to the program that waits, if there is one.
+    Failed,
+}
+
+impl OpenFile {
+    /// The next step. With `None`, the shell may answer the kernel.
+    pub fn next_step(&mut self) -> Option<FileStep> {
+        let step = if std::mem::take(&mut self.waits) {
+            None
+        } else {
+            self.resolving_step().or_else(|| self.advancing_step())
+        };
+        if step.is_none() {
+            (self.goal, self.conflicts, self.reloads) = (StoreGoal::None, 0, false);
+        }
+        step
+    }
+
+    /// Takes the result of a step. Returns false if the goal is given up: the shell then reports an
+    /// error, after it has executed the remaining steps.
+    pub fn finish_step(&mut self, step: &FileStep, outcome: StepOutcome) -> bool {
+        let conflict = match outcome {
+            StepOutcome::Done(content) => {
+                self.succeed(step, content);
+                return true;
+            }
+            StepOutcome::Outdated if self.is_new() => None, // the name is free again
+            StepOutcome::Outdated => Some(WriteConflict::Outdated),
+            StepOutcome::NameTaken | StepOutcome::Failed
+                if self.needs_free_name && self.is_new() =>
+            {
+                self.unlinked();
+                return false;
+            }
+            StepOutcome::NameTaken => Some(WriteConflict::NameTaken),
+            StepOutcome::DraftEnded => Some(WriteConflict::DraftLost),
+            StepOutcome::Failed => {
+                self.give_up(step);
+                return false;
+            }
+        };
+        self.conflict = conflict;
+        self.conflicts += u32::from(conflict.is_some());
+        if self.conflicts > CONFLICTS_MAX {
+            self.give_up(step);
+            return false;
+        }
+        true
+    }
+
+    fn resolving_step(&self) -> Option<FileStep> {
+        Some(match self.conflict? {
+            WriteConflict::NameTaken | WriteConflict::DraftEmptied if self.draft.is_some() => {
+                FileStep::EndDraft(DraftFate::SetAside)
+            }
+            WriteConflict::DraftEmptied => return None,
+            WriteConflict::NameTaken => FileStep::Join,
+            WriteConflict::DraftLost => FileStep::FindDraft,
+            WriteConflict::Outdated => FileStep::FetchCurrent,
+            WriteConflict::MergesWith(current) => FileStep::Merge(current),
+        })
+    }
+
+    fn advancing_step(&mut self) -> Option<FileStep> {
+        if self.is_nameless() {
+            return self.draft.map(|_| FileStep::EndDraft(DraftFate::SetAside));
+        }
+        if self.goal == StoreGoal::Named && !self.is_new() {
+            self.goal = StoreGoal::None;
+        }
+        if let Some(unsaved) = self
+            .unsaved
+            .as_ref()
+            .filter(|_| self.goal > StoreGoal::None)
+        {
+            return Some(self.storing_step(unsaved));
+        }
+        match (self.draft, self.goal) {
+            (Some(_), StoreGoal::Named | StoreGoal::Shown) => {
+                Some(FileStep::EndDraft(DraftFate::Show))
+            }
+            (Some(_), StoreGoal::SetAside) => Some(FileStep::EndDraft(DraftFate::SetAside)),
+            (Some(told), StoreGoal::None | StoreGoal::Durable) => {
+                let fate = self.fate_at_deadline();
+                (told != fate).then_some(FileStep::RenewDraft(fate))
+            }
+            (None, goal) => {
+                if goal >= StoreGoal::Shown {
+                    self.end_replacement();
+                }
+                (self.reloads && self.unsaved.is_none()).then_some(FileStep::Reload)
+            }
+        }
+    }
+
+    fn storing_step(&self, unsaved: &ChangedBytes) -> FileStep {
+        let base = self.base_size();
+        let limit = if base > 0 || self.appended {
+            5 * GROWTH_BYTES
+        } else {
+            FILL_BYTES_MAX
+        };
+        let growth = unsaved.growth(base);
+        let growth = growth.filter(|range| range.end - range.start <= limit);
+        let is_unchanged = self.base.is_some() && base == 0 && self.size() == 0;
+        let fate = self.fate_at_deadline();
+        match (self.draft, growth) {
+            (Some(_), Some(range)) => FileStep::Append(range, Some(fate)),
+            (Some(_), None) => FileStep::ReplaceDraft(fate),
+            (None, _) if is_unchanged && !self.is_new() => FileStep::Touch,
+            (None, _) if self.replacement.is_some() => FileStep::SaveDraft(fate),
+            (None, Some(range)) if self.appended => FileStep::Append(range, None),
+            // The base is not the file if this mount has joined another host's.
+            (None, _) if self.base.is_none() || self.unshown != *unsaved => FileStep::FetchCurrent,
+            (None, Some(range)) => FileStep::Extend(range),
+            (None, None) if unsaved.kept_bytes(base) == 0 => FileStep::Replace(KeepOld::Always),
+            (None, None) => FileStep::Replace(KeepOld::Sometimes),
+        }
+    }
+
+    fn fate_at_deadline(&self) -> DraftFate {
+        match (&self.replacement, self.goal) {
+            (Some(_), StoreGoal::Named | StoreGoal::Shown) => DraftFate::Show,
+            (Some(new), StoreGoal::None | StoreGoal::Durable) => new.at_deadline(self.is_new()),
+            (Some(_), StoreGoal::SetAside) | (None, _) => DraftFate::SetAside,
+        }
+    }
+
+    fn succeed(&mut self, step: &FileStep, content: ContentStamp) {
+        match *step {
+            FileStep::SaveDraft(fate)
+            | FileStep::ReplaceDraft(fate)
+            | FileStep::Append(_, Some(fate)) => {
+                (self.base, self.unsaved) = (Some(content), None);
+                self.draft = Some(fate);
+            }
+            FileStep::RenewDraft(fate) => self.draft = Some(fate),
+            FileStep::EndDraft(DraftFate::Show) => {
+                (self.draft, self.naming) = (None, FileNaming::Shown);
+                self.committed(content);
+                self.end_replacement();
+            }
+            FileStep::EndDraft(DraftFate::SetAside) | FileStep::FindDraft => {
+                // The base is no longer the file, so it may not pass for an empty one.
+                (self.draft, self.base) = (None, Some(content).filter(|base| base.size > 0));
+                let is_final = self.gives_draft_up();
+                self.conflict = self
+                    .conflict
+                    .filter(|left| *left == WriteConflict::NameTaken);
+                if is_final {
+                    self.drop_changes();
+                } else {
+                    self.unsaved.get_or_insert_default(); // all of it has to be saved again
+                }
+            }
+            FileStep::Append(_, None)
+            | FileStep::Extend(_)
+            | FileStep::Replace(_)
+            | FileStep::Merge(_) => self.committed(content),
+            FileStep::Touch => self.committed(self.base.unwrap_or(content)),
+            FileStep::FetchCurrent => self.conflict = Some(WriteConflict::MergesWith(content)),
+            FileStep::Join => self.join(content),
+            FileStep::Reload => {
+                (self.base, self.reloads) = (Some(content), false);
+                // Another host has filled the empty file that this mount has created or truncated.
+                self.replacement = self.replacement.take().filter(|_| content.size == 0);
+            }
+        }
+    }
+
+    fn committed(&mut self, content: ContentStamp) {
+        (self.base, self.unsaved, self.conflict) = (Some(content), None, None);
+        self.unshown = ChangedBytes::default();
+        if self.replacement.is_none() {
+            self.writers.clear();
+        }
+    }
+
+    /// Further writes are changes like any others. But a file that was shown while it was still
+    /// empty has its content ahead of it.
+    fn end_replacement(&mut self) {
+        let goes_on = self.size() == 0 && !self.handles.is_empty() && !self.has_appenders();
+        let ended = self.replacement.take();
+        self.replacement = ended
+            .filter(|old| old.overwrites && goes_on)
+            .map(|old| Replacement {
+                closed: None,
+                synced: false,
+                ..old
+            });
+    }
+
+    fn join(&mut self, current: ContentStamp) {
+        (self.naming, self.conflict) = (FileNaming::Shown, None);
+        if self.replacement.as_ref().is_some_and(|new| new.overwrites) {
+            return;
+        }
+        self.replacement = None;
+        if self.unshown.is_empty() {
+            self.drop_changes();
+        } else if self.goal == StoreGoal::SetAside {
+            self.replacement = Some(Replacement::default());
+        } else {
+            self.conflict = Some(WriteConflict::MergesWith(current));
+        }
+    }
+
+    /// The changes stay for the next attempt. Without a writer there is none, and what was saved of
+    /// an incomplete replacement must not be shown.
+    fn give_up(&mut self, step: &FileStep) {
+        (self.goal, self.conflict, self.reloads) = (StoreGoal::None, None, false);
+        // The step may have changed the draft all the same, so the next one replaces all of it.
+        let size = self.size();
+        if let (Some(unsaved), Some(_)) = (&mut self.unsaved, self.draft) {
+            unsaved.cut(size);
+        }
+        let is_storing = self.unsaved.is_some() && !matches!(step, FileStep::EndDraft(_));
+        match (self.handles.is_empty(), self.draft) {
+            (true, Some(_)) if is_storing => {
+                (self.unsaved, self.goal) = (None, StoreGoal::SetAside)
+            }
+            (true, _) if *step != FileStep::Reload => {
+                self.draft = None; // its deadline ends it
+                self.drop_changes();
+            }
+            (true | false, _) => self.waits = true,
+        }
+    }
+
+    fn drop_changes(&mut self) {
+        (self.unsaved, self.replacement) = (None, None);
+        self.unshown = ChangedBytes::default();
+        self.unlinked();
+        self.reloads = !self.is_nameless();
+    }
+}

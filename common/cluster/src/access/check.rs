@@ -1,0 +1,244 @@
+//! Decides whether a restricted client may send a request. The module does no I/O: it names the
+//! queries whose answers it lacks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{FilePlace, HeldInode, InodeHolder, ShardQuery, ShardReply, SnapshotKey};
+use eggs_proto::{
+    AccessProblem, AccessRight, ClientIdentity, Cookie, DEPTH_MAX, DirectoryUse, InodeId, Refusal,
+    Time,
+};
+
+use super::permissions::PermissionCheck;
+use super::{AccessNeed, InodeUse};
+use crate::parents::{ParentView, TimedValue, remember};
+
+/// Older knowledge does not count. A directory that leaves the roots of an identity is inaccessible
+/// after this time.
+pub(super) const STALE: Duration = Duration::from_secs(5);
+/// Old versions of a name to look at.
+const VERSIONS_MAX: u32 = 64;
+
+/// What a process knows about directories. All times are measured from any fixed moment.
+#[derive(Debug, Default)]
+pub struct AccessView {
+    pub(super) parents: ParentView,
+    /// The right that a directory gives to a file of another shard.
+    held: BTreeMap<(InodeId, InodeId), TimedValue<AccessRight>>,
+}
+
+/// Why a request is not permitted, or not yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AccessStop {
+    /// The check goes on when [`AccessCheck::note`] has the answer to this query.
+    Ask(ShardQuery),
+    /// The request is refused.
+    Refuse(Refusal),
+}
+
+impl From<ShardQuery> for AccessStop {
+    fn from(query: ShardQuery) -> Self {
+        Self::Ask(query)
+    }
+}
+
+impl From<Refusal> for AccessStop {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refuse(refusal)
+    }
+}
+
+/// Checks one request.
+#[derive(Debug)]
+pub struct AccessCheck<'a> {
+    identity: &'a ClientIdentity,
+    needs: Vec<AccessNeed>,
+    place: Option<&'a FilePlace>,
+    began: Duration,
+    /// Answers about names and files.
+    answers: Vec<(ShardQuery, Result<ShardReply, Refusal>)>,
+}
+
+impl<'a> AccessCheck<'a> {
+    /// Begins a check. `place` is where the client says that its file is.
+    pub const fn new(
+        identity: &'a ClientIdentity,
+        needs: Vec<AccessNeed>,
+        place: Option<&'a FilePlace>,
+        now: Duration,
+    ) -> Self {
+        Self {
+            identity,
+            needs,
+            place,
+            began: now,
+            answers: Vec::new(),
+        }
+    }
+
+    /// The inode whose holder [`Self::next`] has to know, and the cookie that the client shows.
+    pub fn inode(&self) -> Option<(InodeId, Option<Cookie>)> {
+        let placed = match self.place {
+            Some(FilePlace::Writer(cookie)) => Some(*cookie),
+            Some(FilePlace::Name(_)) | None => None,
+        };
+        self.needs.iter().find_map(|need| {
+            let AccessNeed::Inode(inode, _, cookie) = need else {
+                return None;
+            };
+            Some((*inode, cookie.or(placed)))
+        })
+    }
+
+    /// Returns `Ok` if the request is permitted. The caller reads `held` anew for each call,
+    /// because a file may get its name during the check.
+    pub fn next(&self, view: &mut AccessView, held: Option<HeldInode>) -> Result<(), AccessStop> {
+        for need in &self.needs {
+            let modes = self.modes(view);
+            match need {
+                AccessNeed::Directory(dir, right) => modes.enter(*dir, *right),
+                AccessNeed::Mode(dir, used) => modes.use_directory(*dir, *used),
+                AccessNeed::Owner(uid) => modes.own(*uid),
+                AccessNeed::NewMode(new) => modes.create_with(*new),
+                AccessNeed::FileMode(mode) => modes.change_mode(*mode),
+                AccessNeed::Group(inode, gid) => modes.change_group(*inode, *gid),
+                AccessNeed::Place(entry, new) => modes.place(entry, *new),
+                AccessNeed::Draft(file, new) => modes.draft(*file, *new),
+                AccessNeed::Displace(entry) => modes.displace(entry),
+                AccessNeed::Restore(dir, inode) => modes.restore(*dir, *inode),
+                AccessNeed::Unrestricted => Err(modes.denied(AccessProblem::Request, None)),
+                AccessNeed::Inode(inode, used, _) => match held {
+                    Some(held) => self.use_inode(view, (*inode, *used), held),
+                    None => Err(modes.denied(AccessProblem::Outside, Some(*inode))),
+                },
+            }?;
+        }
+        Ok(())
+    }
+
+    /// Notes the answer to a query that was sent at the time `asked`.
+    pub fn note(
+        &mut self,
+        view: &mut AccessView,
+        (query, answer): (ShardQuery, Result<ShardReply, Refusal>),
+        asked: Duration,
+    ) {
+        if let ShardQuery::Directory { .. } = query {
+            view.parents.note(&query, &answer, asked);
+        } else {
+            self.answers.push((query, answer));
+        }
+    }
+
+    fn modes<'b>(&'b self, view: &'b AccessView) -> PermissionCheck<'b> {
+        PermissionCheck {
+            parents: &view.parents,
+            answers: &self.answers,
+            identity: self.identity,
+            began: self.began,
+        }
+    }
+
+    /// Checks the right to an inode by the directory that holds it.
+    fn use_inode(
+        &self,
+        view: &mut AccessView,
+        (inode, used): (InodeId, InodeUse),
+        held: HeldInode,
+    ) -> Result<(), AccessStop> {
+        let modes = self.modes(view);
+        let reach = |dir| {
+            modes.enter(dir, used.right())?;
+            if dir == inode {
+                return Ok(());
+            }
+            modes.use_directory(dir, DirectoryUse::Search)
+        };
+        match (held.holder, self.place) {
+            (InodeHolder::Writer, _) => return Ok(()),
+            (InodeHolder::Directory(dir), _) => reach(dir)?,
+            (InodeHolder::Unknown, Some(FilePlace::Name(entry))) => {
+                reach(entry.dir)?;
+                self.holds(view, entry, (inode, used.right()))?;
+            }
+            (InodeHolder::Unknown, Some(FilePlace::Writer(_)) | None) => {
+                return Err(modes.denied(AccessProblem::Outside, Some(inode)));
+            }
+        }
+        let modes = self.modes(view);
+        (held.ownership).map_or(Ok(()), |ownership| modes.use_inode(ownership, used))
+    }
+
+    /// A name stands for a file. To read a file, an old version of the name is enough: the file may
+    /// have other names elsewhere by now.
+    fn holds(
+        &self,
+        view: &mut AccessView,
+        place: &EntryName,
+        (file, right): (InodeId, AccessRight),
+    ) -> Result<(), AccessStop> {
+        let (dir, since) = (place.dir, self.began.saturating_sub(STALE));
+        let known = view.held.get(&(dir, file));
+        if known.is_some_and(|known| known.at >= since && known.value >= right) {
+            return Ok(());
+        }
+        let modes = self.modes(view);
+        let given = if modes.lookup(place)? == Some(file) {
+            AccessRight::Write
+        } else if right == AccessRight::Read && was_at(&modes, place, file)? {
+            AccessRight::Read
+        } else {
+            return Err(Refusal::NotFound.into()); // the name was removed or replaced
+        };
+        remember(&mut view.held, (dir, file), given, self.began);
+        Ok(())
+    }
+}
+
+/// Returns true if a file is an old version of a name.
+fn was_at(
+    modes: &PermissionCheck<'_>,
+    place: &EntryName,
+    file: InodeId,
+) -> Result<bool, AccessStop> {
+    let versions = ShardQuery::Snapshots {
+        dir: place.dir,
+        after: Some(SnapshotKey {
+            hash: place.name.hash_in(place.dir),
+            name: place.name.clone(),
+            created: Time(0),
+        }),
+        limit: VERSIONS_MAX,
+    };
+    let Some(ShardReply::Snapshots { snapshots, .. }) = modes.answer(versions)? else {
+        return Ok(false);
+    };
+    let mut of_name = snapshots.iter().filter(|old| old.key.name == place.name);
+    Ok(of_name.any(|old| old.owned && old.inode == file))
+}
+
+/// Returns whether a directory is one of some roots, or below one. `is_root` tells the roots.
+/// Returns a query if the view has to know more.
+pub(super) fn is_below(
+    view: &ParentView,
+    dir: InodeId,
+    since: Duration,
+    is_root: impl Fn(InodeId) -> bool,
+) -> Result<bool, ShardQuery> {
+    let mut at = dir;
+    for _ in 0..DEPTH_MAX {
+        if is_root(at) {
+            return Ok(true);
+        }
+        if at == InodeId::ROOT {
+            return Ok(false);
+        }
+        match view.parent(at, since)? {
+            Some(parent) => at = parent,
+            None => return Ok(false),
+        }
+    }
+    Ok(false)
+}

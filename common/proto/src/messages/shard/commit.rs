@@ -1,0 +1,102 @@
+//! Changes of the content of a file. The file keeps its inode and all its names (ADR 67).
+
+use serde::{Deserialize, Serialize};
+
+use super::arguments::LastContent;
+use super::draft::DraftFate;
+use crate::cdc::EntryName;
+use crate::{Attributes, ContentStamp, Cookie, FileTime, InodeId};
+
+/// Changes the content of a linked file or of a draft, in one step.
+///
+/// Refused with `Changed` if the base of the change is outdated, and with `Locked` while another
+/// client has the [turn](super::LockSpace::Turn). A refusal leaves the new content as it was.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommitContent {
+    /// The file. An old version may own it: programs go on writing to a file that was removed.
+    pub file: InodeId,
+    /// Needed if the file is a draft, which this change then renews. Refused with `NotTransient`
+    /// if the file is no draft.
+    pub draft: Option<DraftAccess>,
+    /// The number under which the sender takes its turn.
+    pub client: u64,
+    /// What happens to the content.
+    pub change: ContentChange,
+    /// The new time of the content; `None` for the time of this change.
+    pub mtime: Option<FileTime>,
+}
+
+/// The right to change a draft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DraftAccess {
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// What happens at its deadline from now on.
+    pub at_deadline: DraftFate,
+}
+
+/// What happens to the content of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ContentChange {
+    /// Adds bytes at the end, wherever that is, so it never conflicts. They are kept in the
+    /// metadata. The version stays the same.
+    ///
+    /// Refused with `Unsupported` if the file would end with more than
+    /// [`TAIL_BYTES_MAX`](crate::TAIL_BYTES_MAX) inline bytes, or if it ends within a page of an
+    /// extent in blocks. The client then sends `Extend`.
+    Append(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// Stores the end of the file anew, together with more bytes. The version stays the same.
+    Extend {
+        /// The content that the client has read.
+        base: ContentStamp,
+        /// Where the new content begins: a multiple of `PAGE_BYTES`, at most
+        /// [`REWRITE_BYTES_MAX`](crate::REWRITE_BYTES_MAX) before the end of the file. An extent
+        /// that contains this byte is cut there.
+        start: u64,
+        /// The bytes of the file from `start` on, and then the new ones.
+        content: NewContent,
+    },
+    /// Gives the file a new version, whose number is that of the transient file.
+    Replace {
+        /// The content that the new one is derived from; `None` if it replaces any.
+        base: Option<ContentStamp>,
+        /// All bytes, in at most [`COMMIT_EXTENTS_MAX`](crate::COMMIT_EXTENTS_MAX) extents.
+        content: NewContent,
+        /// The name under which the old content is kept as an old version.
+        place: EntryName,
+        /// Whether it is kept. Empty content and that of a draft never are.
+        keep: KeepOld,
+    },
+}
+
+/// When replaced content becomes an old version. If it does not, open readers can still use it for
+/// [`TRANSIENT_MS`](crate::TRANSIENT_MS).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeepOld {
+    /// Always.
+    Always,
+    /// Unless the file has left an old version within [`VERSION_MS_MIN`](crate::VERSION_MS_MIN).
+    /// A database would otherwise leave one for each transaction.
+    Sometimes,
+}
+
+/// A transient file of the same shard. It is gone after its content has moved into another file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewContent {
+    /// The transient file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// What was still missing of its content.
+    pub last: LastContent,
+}
+
+/// A file after a change of its content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CommittedFile {
+    /// Its attributes.
+    pub attributes: Attributes,
+    /// A draft that belongs among the old versions of a directory of another shard. The client asks
+    /// the CDC to set it aside. If it does not, the collector does so at the deadline.
+    pub away: Option<InodeId>,
+}

@@ -1,0 +1,101 @@
+//! Drafts: content that is durable, but that other clients do not see yet (ADR 67).
+//!
+//! A mount cannot tell whether a `close` is the last one. So each `close` saves a draft, and the
+//! mount shows it when the kernel releases the file. A client that meets a draft in between waits
+//! until the leader has recalled it: the owner shows it, or answers that it is still open.
+
+use serde::{Deserialize, Serialize};
+
+use super::commit::NewContent;
+use crate::cdc::EntryName;
+use crate::{Cookie, FileTime, InodeId, NewAttributes};
+
+/// How a draft ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DraftFate {
+    /// It gets its name, or becomes the content of the file that it replaces.
+    Show,
+    /// It becomes an old version of its name, which `undelete` brings back.
+    SetAside,
+}
+
+/// What a draft is meant for.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DraftTerms {
+    /// The client that answers recalls, as in the ids of its changes.
+    pub owner: u64,
+    /// Its name. The directory cannot be removed meanwhile, if it is on the shard of the draft.
+    pub place: EntryName,
+    /// The file of this shard that gets the content. With `None` the draft is a new file, and its
+    /// directory is on this shard.
+    pub replaces: Option<InodeId>,
+    /// What happens if the owner does not renew it for [`DRAFT_MS`](crate::DRAFT_MS). A draft that
+    /// cannot be shown then is set aside.
+    pub at_deadline: DraftFate,
+}
+
+/// Turns a transient file into a draft, which is never destroyed. From then on, only
+/// `CommitContent` changes its content.
+///
+/// Checks what could keep the draft from being shown. A new file is refused with `Exists` if its
+/// name is in use. The reservation of another file does not keep it out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SaveDraft {
+    /// The transient file. It keeps its extended attributes and its reserved name.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// This same file, or another one whose content replaces all that this one has.
+    pub content: NewContent,
+    /// Its attributes. A file that it replaces takes only `mtime`.
+    pub attributes: NewAttributes,
+    /// When content or attributes were last changed; `None` for the time of this change.
+    pub ctime: Option<FileTime>,
+    /// What it is meant for.
+    pub terms: DraftTerms,
+}
+
+/// Extends the deadline of a draft, and sets its terms. The shard accepts this also after the
+/// deadline. Refused with `NotTransient` or `NotFound` if the draft has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenewDraft {
+    /// The draft.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// What it is meant for.
+    pub terms: DraftTerms,
+}
+
+/// Shows a draft or sets it aside. Quotas and full disks do not refuse this.
+///
+/// Showing a new file is refused with `Exists` if its name is in use by now. If the file that it
+/// replaces is gone, the draft is set aside. The reply has the attributes of the inode that has the
+/// content afterwards. Refused with `NotTransient` or `NotFound` if the draft has ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EndDraft {
+    /// The draft.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// What becomes of it.
+    pub fate: DraftFate,
+    /// The name of a new file, for the holders of leases; `None` for a draft that replaces a file.
+    /// Refused with `Changed` if the terms say otherwise.
+    pub new_name: Option<EntryName>,
+}
+
+/// Answers a recall and waits for the next one, for at most
+/// [`RECALL_POLL_MS`](crate::RECALL_POLL_MS). So servers never have to call clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecallRequest {
+    /// The owner of drafts on this shard.
+    pub owner: u64,
+    /// The recall in the last reply. The owner has ended all drafts whose files were closed before
+    /// it got that reply.
+    pub answered: Option<RecallId>,
+}
+
+/// The number of a recall. Only the leader that has chosen it knows its meaning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct RecallId(pub u64);

@@ -1,0 +1,250 @@
+//! Tests of the collector with drafts, and with files whose content changes.
+
+use std::time::Duration;
+
+use eggs_proto::block::DamagedBlock;
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{
+    CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, KeepOld, LastContent,
+    NewContent, RenewDraft, SaveDraft,
+};
+use eggs_proto::{BlockServiceId, Cookie, DRAFT_MS, InodeId, SHARD_COUNT, ServiceState};
+
+use crate::drafts::DraftWatch;
+use crate::heal::{self, HealStats, heal_blocks};
+use crate::healer::extent_at;
+use crate::pass::{self, PassMemory};
+use crate::planning::RecentAttempts;
+use crate::reported::{self, ReportStats};
+use crate::testing::{NEW, ROOT, TestCluster, name};
+
+fn run<T>(future: impl Future<Output = T>) -> T {
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_time().build().unwrap().block_on(future)
+}
+
+fn at(dir: InodeId, text: &str) -> EntryName {
+    let name = name(text);
+    EntryName { dir, name }
+}
+
+fn content((file, cookie): (InodeId, Cookie)) -> NewContent {
+    let last = LastContent::Proofs(Vec::new());
+    NewContent { file, cookie, last }
+}
+
+fn terms(place: EntryName, replaces: Option<InodeId>, at_deadline: DraftFate) -> DraftTerms {
+    DraftTerms {
+        owner: 7,
+        place,
+        replaces,
+        at_deadline,
+    }
+}
+
+/// Saves a draft of three blocks on the shard of root.
+fn save(cluster: &TestCluster, terms: DraftTerms) -> (InodeId, Cookie) {
+    let (file, cookie) = cluster.store(ROOT);
+    let save = SaveDraft {
+        file,
+        cookie,
+        content: content((file, cookie)),
+        attributes: NEW,
+        ctime: None,
+        terms,
+    };
+    cluster.must(file.shard(), save);
+    (file, cookie)
+}
+
+/// Gives a file on the shard of root new content.
+fn replace(cluster: &TestCluster, file: InodeId, place: EntryName) -> CommittedFile {
+    let change = ContentChange::Replace {
+        base: None,
+        content: content(cluster.store(ROOT)),
+        place,
+        keep: KeepOld::Always,
+    };
+    let commit = CommitContent {
+        file,
+        draft: None,
+        client: 7,
+        change,
+        mtime: None,
+    };
+    cluster.must(file.shard(), commit).try_into().unwrap()
+}
+
+/// A file on the shard of root with the name `f` in a directory of another shard.
+fn moved_file(cluster: &TestCluster) -> (InodeId, InodeId) {
+    let (dir, file) = (cluster.mkdir(ROOT, "d", 9), cluster.write(ROOT, "f"));
+    let transaction = cluster.begin_move(ROOT, dir, "f", file);
+    cluster.end_move(ROOT, "f", transaction);
+    (dir, file)
+}
+
+#[test]
+fn a_pass_ends_drafts_as_their_terms_say() {
+    let cluster = TestCluster::new();
+    let (dir, file) = moved_file(&cluster);
+    let (shown, _) = save(&cluster, terms(at(ROOT, "new"), None, DraftFate::Show));
+    let (local, _) = save(&cluster, terms(at(ROOT, "half"), None, DraftFate::SetAside));
+    let foreign = terms(at(dir, "f"), Some(file), DraftFate::SetAside);
+    let (foreign, _) = save(&cluster, foreign);
+    let mut memory = PassMemory::default();
+    assert_eq!(run(pass::run(&cluster, &mut memory)).stats.drafts, 0);
+    cluster.wait_ms(DRAFT_MS);
+    let stats = run(pass::run(&cluster, &mut memory)).stats;
+    assert_eq!((stats.drafts, stats.files, stats.failure), (3, 0, None));
+    assert_eq!(cluster.lookup(ROOT, "new"), Some(shown));
+    assert_eq!(cluster.only_snapshot(ROOT).inode, local);
+    assert_eq!(cluster.only_snapshot(dir).inode, foreign);
+    assert_eq!(cluster.lookup(dir, "f"), Some(file));
+    assert_eq!((cluster.usage().transients, cluster.violations()), (0, 0));
+}
+
+/// Runs the loop for drafts for some seconds. Returns the second in which it has ended a draft.
+fn watch(
+    cluster: &TestCluster,
+    watch: &mut DraftWatch,
+    seconds: std::ops::Range<u64>,
+) -> Option<u64> {
+    seconds.into_iter().find(|second| {
+        cluster.wait_ms(1000);
+        let stats = run(watch.look(cluster, Duration::from_secs(*second)));
+        assert_eq!(stats.failure, None);
+        stats.drafts > 0
+    })
+}
+
+#[test]
+fn the_loop_ends_a_draft_soon_after_its_deadline() {
+    for saved in [1, 4, 5, 6, 19] {
+        let (cluster, mut drafts) = (TestCluster::new(), DraftWatch::default());
+        assert_eq!(watch(&cluster, &mut drafts, 0..saved), None);
+        assert_eq!(cluster.queries.get(), SHARD_COUNT as u64, "one look");
+        let (file, _) = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
+        let ended = watch(&cluster, &mut drafts, saved..60).unwrap();
+        assert!((15..=20).contains(&(ended + 1 - saved)), "{saved} {ended}");
+        assert_eq!(cluster.lookup(ROOT, "f"), Some(file));
+    }
+}
+
+#[test]
+fn the_loop_leaves_renewed_drafts_and_other_transient_files() {
+    let (cluster, mut drafts) = (TestCluster::new(), DraftWatch::default());
+    cluster.begin(ROOT);
+    cluster.wait_ms(eggs_proto::TRANSIENT_MS);
+    let terms = terms(at(ROOT, "f"), None, DraftFate::Show);
+    let (file, cookie) = save(&cluster, terms.clone());
+    for second in (0..60).step_by(10) {
+        let terms = terms.clone();
+        cluster.must(
+            file.shard(),
+            RenewDraft {
+                file,
+                cookie,
+                terms,
+            },
+        );
+        assert_eq!(watch(&cluster, &mut drafts, second..second + 10), None);
+    }
+    assert_eq!(cluster.usage().transients, 2);
+    assert!(watch(&cluster, &mut drafts, 60..70).is_some());
+    assert_eq!(cluster.usage().transients, 1);
+}
+
+#[test]
+fn the_loop_sets_aside_an_old_version_that_the_client_has_left() {
+    let (cluster, mut drafts) = (TestCluster::new(), DraftWatch::default());
+    let (dir, file) = moved_file(&cluster);
+    let away = replace(&cluster, file, at(dir, "f")).away;
+    assert!(watch(&cluster, &mut drafts, 0..30).is_some());
+    assert_eq!(Some(cluster.only_snapshot(dir).inode), away);
+    assert_eq!(cluster.violations(), 0);
+}
+
+fn heal(cluster: &TestCluster) -> HealStats {
+    let patience = Duration::from_secs(600);
+    run(heal::pass(cluster, patience, &mut Default::default()))
+}
+
+fn is_on(cluster: &TestCluster, file: InodeId, service: BlockServiceId) -> bool {
+    let blocks = cluster.blocks(file);
+    blocks.iter().any(|block| block.service == service)
+}
+
+#[test]
+fn blocks_of_a_draft_are_healed_and_drained() {
+    let cluster = TestCluster::new();
+    let (file, _) = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
+    let blocks = cluster.blocks(file);
+    cluster.lose(blocks[0].service);
+    assert_eq!(heal(&cluster).blocks, 1);
+    cluster.set_state(blocks[1].service, ServiceState::Decommissioned);
+    assert_eq!(heal(&cluster).blocks, 1);
+    assert!(!is_on(&cluster, file, blocks[0].service));
+    assert!(!is_on(&cluster, file, blocks[1].service));
+    assert_eq!(cluster.violations(), 0);
+}
+
+/// The file gets new content before each request of the pass in turn.
+#[test]
+fn healing_follows_blocks_into_an_old_version() {
+    let lose_a_block = || {
+        let cluster = TestCluster::new();
+        let file = cluster.write(ROOT, "f");
+        let lost = cluster.blocks(file)[0].service;
+        cluster.lose(lost);
+        (cluster, file, lost)
+    };
+    let (cluster, ..) = lose_a_block();
+    heal(&cluster);
+    let requests = cluster.queries.get() + cluster.changes.get();
+    // The other requests go to the 255 other shards.
+    for before in (requests - 266..requests - 252).chain(requests - 6..requests) {
+        let (cluster, file, lost) = lose_a_block();
+        let deed = move |cluster: &TestCluster| _ = replace(cluster, file, at(ROOT, "f"));
+        cluster.meanwhile.replace(vec![(before, Box::new(deed))]);
+        for _ in 0..2 {
+            let stats = heal(&cluster);
+            assert_eq!((stats.failure, stats.beyond), (None, 0), "{before}");
+        }
+        assert!(!is_on(&cluster, cluster.only_snapshot(ROOT).inode, lost));
+    }
+}
+
+/// Replaces a file before the collector's next request but `after`, and erases its old blocks.
+fn replace_and_erase(cluster: &TestCluster, file: InodeId, after: u64) {
+    let old = cluster.blocks(file).into_iter().map(|block| block.block);
+    cluster.rotten.borrow_mut().extend(old);
+    let next = cluster.queries.get() + cluster.changes.get();
+    let deed = move |cluster: &TestCluster| _ = replace(cluster, file, at(ROOT, "f"));
+    cluster
+        .meanwhile
+        .replace(vec![(next + after, Box::new(deed))]);
+}
+
+#[test]
+fn erased_blocks_of_replaced_content_are_no_damage() {
+    let cluster = TestCluster::new();
+    let file = cluster.write(ROOT, "f");
+    let extent = run(extent_at(&cluster, file, 0)).unwrap().unwrap();
+    replace_and_erase(&cluster, file, 0);
+    let mut stats = HealStats::default();
+    run(heal_blocks(&cluster, file, &extent, &[0], &mut stats));
+    assert_eq!(stats, HealStats::default());
+
+    let block = cluster.blocks(file)[0];
+    cluster.reported.borrow_mut().push(DamagedBlock {
+        service: block.service,
+        block: block.block,
+        file,
+        offset: 0,
+    });
+    replace_and_erase(&cluster, file, 1);
+    let mut attempts = RecentAttempts::default();
+    let stats = run(reported::round(&cluster, &mut attempts, Duration::ZERO));
+    assert_eq!(cluster.checked.borrow().len(), 1);
+    assert_eq!(stats, ReportStats::default());
+}

@@ -1,0 +1,173 @@
+//! Ends drafts whose owners no longer renew them.
+//!
+//! Other hosts wait for such a file, but a pass of the collector may take minutes, and an operator
+//! may pause it. So drafts have a loop of their own, which only reads the index of deadlines.
+
+use std::time::{Duration, Instant};
+
+use eggs_client::ClientError;
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{DestroyTransient, ShardQuery, ShardReply};
+use eggs_proto::{DRAFT_MS, InodeId, Refusal, SHARD_COUNT, ShardId, Time};
+use futures::{StreamExt, stream};
+
+use crate::cluster::Cluster;
+use crate::pass::unexpected_reply;
+use crate::stats::PassStats;
+
+/// The time between two looks at a shard without drafts. The loop notices each draft at the latest
+/// 5 s after its deadline.
+const LOOK_EVERY: Duration = Duration::from_millis(DRAFT_MS + 5_000);
+/// The shortest time between two looks at a shard.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a shard or the coordinator has failed.
+const RETRY: Duration = Duration::from_secs(5);
+/// Transient files per query.
+const PAGE: u32 = 256;
+/// Most queries per look.
+const PAGES_MAX: u32 = 32;
+/// Shards that are asked at the same time.
+const SHARDS_PARALLEL: usize = 16;
+/// Drafts of one shard that are ended at the same time.
+const DRAFTS_PARALLEL: usize = 16;
+
+/// Ends a draft after its deadline. Returns false if it is not due or has ended by now.
+pub(crate) async fn end(
+    cluster: &impl Cluster,
+    file: InodeId,
+    place: &EntryName,
+) -> Result<bool, ClientError> {
+    let ended = loop {
+        match cluster
+            .change(file.shard(), DestroyTransient { file })
+            .await
+        {
+            Ok(progress) if progress.finished => break Ok(()),
+            Ok(_) => {}
+            Err(ClientError::Refused(Refusal::NeedsCoordinator)) => {
+                break cluster.set_aside(file, place.clone()).await;
+            }
+            Err(error) => break Err(error),
+        }
+    };
+    match ended {
+        Ok(()) => Ok(true),
+        Err(ClientError::Refused(Refusal::Changed | Refusal::NotTransient)) => Ok(false),
+        Err(error) => Err(error),
+    }
+}
+
+/// What the loop knows about one shard.
+#[derive(Clone, Copy, Debug, Default)]
+struct ShardWatch {
+    /// When the next look is due.
+    due: Duration,
+    /// All drafts up to this place in the index have ended. Expired files may pile up there. If a
+    /// wrong clock puts a draft before it, the passes end that one.
+    after: Option<(Time, InodeId)>,
+}
+
+/// Watches the deadlines of drafts on all shards.
+pub(crate) struct DraftWatch(Vec<ShardWatch>);
+
+impl Default for DraftWatch {
+    fn default() -> Self {
+        Self(vec![ShardWatch::default(); SHARD_COUNT])
+    }
+}
+
+impl DraftWatch {
+    /// Looks at the shards that are due. `now` is measured from any fixed moment.
+    pub(crate) async fn look(&mut self, cluster: &impl Cluster, now: Duration) -> PassStats {
+        let shards = ShardId::all().zip(&mut self.0);
+        let looks = shards
+            .filter(|(_, watch)| watch.due <= now)
+            .map(|(shard, watch)| async move {
+                let mut stats = PassStats::default();
+                let pause = match cluster.is_mine(shard) {
+                    true => watch.look(cluster, shard, &mut stats).await,
+                    false => Ok(RETRY), // another collector may leave it to this one
+                };
+                let pause = pause.unwrap_or_else(|error| {
+                    stats.fail(error);
+                    RETRY
+                });
+                watch.due = now + pause.clamp(PAUSE, LOOK_EVERY);
+                stats
+            });
+        let mut looks = stream::iter(looks).buffer_unordered(SHARDS_PARALLEL);
+        let mut all = PassStats::default();
+        while let Some(stats) = looks.next().await {
+            all += stats;
+        }
+        all
+    }
+
+    /// When the next look is due.
+    pub(crate) fn due(&self) -> Duration {
+        let due = self.0.iter().map(|watch| watch.due).min();
+        due.unwrap_or_default()
+    }
+}
+
+impl ShardWatch {
+    /// Ends the drafts that are due. Returns the time until the next deadline of a draft.
+    async fn look(
+        &mut self,
+        cluster: &impl Cluster,
+        shard: ShardId,
+        stats: &mut PassStats,
+    ) -> Result<Duration, ClientError> {
+        let mut after = self.after;
+        for _ in 0..PAGES_MAX {
+            let query = ShardQuery::VisitTransients { after, limit: PAGE };
+            let ShardReply::Transients {
+                transients,
+                more,
+                now,
+            } = cluster.query(shard, query).await?
+            else {
+                return Err(unexpected_reply(shard));
+            };
+            let expired = transients.partition_point(|info| info.deadline <= now);
+            let (expired, waiting) = transients.split_at(expired);
+            let drafts = expired
+                .iter()
+                .filter_map(|info| Some(end(cluster, info.file, info.draft.as_ref()?)));
+            let mut results = stream::iter(drafts).buffer_unordered(DRAFTS_PARALLEL);
+            while let Some(result) = results.next().await {
+                stats.note_draft(result);
+            }
+            if let Some(last) = expired.last().filter(|_| stats.failures == 0) {
+                self.after = Some((last.deadline, last.file));
+            }
+            let left = |deadline: Time| Duration::from_millis(deadline.ms_since(now));
+            let next = waiting.iter().find(|info| info.draft.is_some());
+            let last = transients.last().filter(|_| more);
+            after = last.map(|info| (info.deadline, info.file));
+            if next.is_some() || last.is_none_or(|last| left(last.deadline) > LOOK_EVERY) {
+                let pause = next.map_or(LOOK_EVERY, |next| left(next.deadline));
+                let has_failed = stats.failures > 0;
+                return Ok(if has_failed { pause.min(RETRY) } else { pause });
+            }
+        }
+        Ok(PAUSE)
+    }
+}
+
+/// Ends drafts until the process stops.
+pub(crate) async fn draft_loop(cluster: &impl Cluster) {
+    let (began, mut watch) = (Instant::now(), DraftWatch::default());
+    loop {
+        let stats = watch.look(cluster, began.elapsed()).await;
+        if stats.drafts > 0 {
+            let drafts = stats.drafts;
+            tracing::info!(drafts, "ended drafts that their owners had left");
+        }
+        // The passes meet the same failures, and warn about them.
+        if let Some(failure) = &stats.failure {
+            tracing::debug!(failure, "a look for drafts was incomplete");
+        }
+        tokio::time::sleep(watch.due().saturating_sub(began.elapsed())).await;
+    }
+}

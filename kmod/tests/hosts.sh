@@ -1,0 +1,59 @@
+# shellcheck shell=bash disable=SC2154 # test.sh reads this file
+# SPDX-License-Identifier: GPL-2.0-only
+# Several hosts use the same files: two mounts of the guest, the FUSE client and eggscli.
+
+check "mount as a second host" guest "mkdir -p hosts/off /mnt/second &&
+	mount -t eggsfs -o registry=127.0.0.1:10001,secret_file=$WORK/cluster/secret/client none /mnt/second"
+
+# It stays open during all cases below, which take longer than a draft lasts without renewals.
+check "sync a file and keep it open" guest 'echo old >hosts/open; python3 -c "
+import os, time
+with open(\"hosts/open\", \"w\") as file:
+    print(\"new\", file=file, flush=True)
+    os.fsync(file.fileno())
+    open(\"/mnt/synced\", \"w\").close()
+    time.sleep(20)
+    while not os.path.exists(\"/mnt/close\"):
+        time.sleep(0.2)
+open(\"/mnt/closed\", \"w\").close()" &
+until [ -e /mnt/synced ]; do sleep 0.1; done'
+
+for case in readers_keep_their_version a_moved_file_is_replaced readers_follow_appends \
+	appends_arrive_in_one_piece appends_follow_a_replacement a_synced_file_is_hidden_and_goes_on \
+	the_last_close_wins writers_are_killed locks_exclude_hosts hosts_count_under_a_lock; do
+	check "${case//_/ }" guest "python3 $here/tests/hosts.py /mnt/eggs/hosts /mnt/second/hosts $case"
+done
+
+check "the synced file appears when it is closed" guest 'grep -qx old /mnt/second/hosts/open && : >/mnt/close &&
+	timeout 60 sh -c "until [ -e /mnt/closed ]; do sleep 0.1; done" && grep -qx new /mnt/second/hosts/open'
+
+restores() { # NAME CONTENT
+	cli undelete "/hosts/$1" --as "$1.back" && [ "$(cli cat "/hosts/$1.back")" = "$2" ]
+}
+check "undelete restores what killed writers wrote" eval 'restores good "half of good" &&
+	restores good.synced "half of good.synced" && restores new "half of new"'
+check "and versions that were replaced" eval 'restores open old && restores moved before'
+
+same_files() {
+	local sums='cd hosts; md5sum f log blocks shared synced renamed'
+	same_output "$sums" && cli cat /hosts/shared | cmp - "$mount/hosts/shared"
+}
+check "the FUSE client and eggscli read the same" same_files
+
+append_beside_fuse() {
+	local line
+	guest '(for line in {1..30}; do echo "kernel $line" >>hosts/both; done; : >/mnt/appended) &' || return
+	for line in {1..30}; do echo "fuse $line" >>"$mount/hosts/both" || return; done
+	guest 'until [ -e /mnt/appended ]; do sleep 0.1; done; test "$(sort -u hosts/both | wc -l)" = 60'
+}
+check "append beside the FUSE client" append_beside_fuse
+check "its lock excludes the kernel client" eval 'exec {lock}<"$mount/hosts/f" && flock "$lock" &&
+	guest "flock -n -E 7 hosts/f true; test \$? = 7"; result=$?; exec {lock}<&-; test $result = 0'
+
+refuses_appends() {
+	cli policy set /hosts/off edit off || return
+	guest 'sleep 1.1; echo filled >>hosts/off/f && ! (echo more >>hosts/off/f) 2>/mnt/error &&
+	grep -q "Read-only" /mnt/error && echo new >hosts/off/f && grep -qx new hosts/off/f'
+}
+check "the policy can forbid appends" refuses_appends
+check "unmount the second host" guest 'umount /mnt/second'

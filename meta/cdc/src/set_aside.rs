@@ -1,0 +1,47 @@
+//! Makes an abandoned draft an old version in a directory of another shard: lock its name, check
+//! the draft, let its shard adopt it, and add the snapshot while the name is unlocked again. The
+//! adoption is the commit point.
+//!
+//! The client and the collector may both ask, also late. The lock keeps their transactions apart,
+//! and only the first one passes the check. The check is a step of its own because an adoption has
+//! to succeed when it is repeated. The lock also keeps the directory from being removed.
+
+use eggs_machine::ApplyContext;
+use eggs_proto::Refusal;
+use eggs_proto::shard::AbandonedStep::{Adopt, Check, Expire};
+
+use crate::transaction::{NextAction, TargetLock, Transaction, TransactionStep};
+use crate::{LOCK_WAIT_MS, StepOutcome, TransactionOutcome, rollback};
+
+pub(crate) fn advance(
+    transaction: &mut Transaction,
+    outcome: StepOutcome,
+    context: ApplyContext,
+) -> NextAction {
+    use TransactionStep::{EnterDraft, LockPlace, SettleDraft};
+    let waited_ms = context.now.ms_since(transaction.began);
+    match (transaction.step, outcome) {
+        (LockPlace, StepOutcome::Refused(Refusal::Locked)) if waited_ms < LOCK_WAIT_MS => {
+            NextAction::To(LockPlace)
+        }
+        (LockPlace, StepOutcome::Refused(Refusal::NotFound)) => NextAction::To(SettleDraft(Expire)),
+        // The draft stays, and the collector asks again.
+        (LockPlace, StepOutcome::Refused(refusal)) => rollback::refuse(transaction, refusal),
+        (LockPlace, _) => {
+            transaction.target = TargetLock::Held(None);
+            NextAction::To(SettleDraft(Check))
+        }
+        (SettleDraft(_), StepOutcome::Refused(Refusal::NotFound | Refusal::NotTransient)) => {
+            rollback::give_up(transaction, TransactionOutcome::Done)
+        }
+        (SettleDraft(_), StepOutcome::Refused(refusal)) => rollback::refuse(transaction, refusal),
+        (SettleDraft(Check), _) => NextAction::To(SettleDraft(Adopt)),
+        (SettleDraft(Adopt), _) => {
+            transaction.outcome = Some(TransactionOutcome::Done);
+            NextAction::To(EnterDraft)
+        }
+        (SettleDraft(Expire), _) => NextAction::Finish(TransactionOutcome::Done),
+        (EnterDraft, _) => NextAction::Finish(rollback::decided(transaction)),
+        (step, outcome) => rollback::advance(transaction, step, &outcome),
+    }
+}

@@ -1,0 +1,206 @@
+//! Executes the decisions of [`ShardLeader`]: requests wait for recalls (ADR 67) and for leases
+//! (ADR 49).
+//!
+//! **Invariant:** a task locks a leader before it reads the state, never while it does.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Instant;
+
+use eggs_host::not_read;
+use eggs_proto::shard::{LeaseRequest, RecallRequest, ShardChange, ShardReply};
+use eggs_proto::{CallError, CallResult, RequestId, ShardId};
+use eggs_raft::Group;
+use eggs_shard::leader::{
+    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader,
+};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::oneshot;
+
+use super::service::{RequestContext, ShardService};
+
+/// The leaders of all shards.
+pub(super) struct ShardLeaders(Arc<[Mutex<RunningLeader>]>);
+
+struct RunningLeader {
+    rules: ShardLeader,
+    /// The tasks that wait. Each wakes when its sender is dropped.
+    sleepers: BTreeMap<RequestTicket, oneshot::Sender<()>>,
+}
+
+impl Default for ShardLeaders {
+    fn default() -> Self {
+        let leader = |shard| RunningLeader {
+            rules: ShardLeader::new(shard, rand::random()),
+            sleepers: BTreeMap::new(),
+        };
+        Self(ShardId::all().map(leader).map(Mutex::new).collect())
+    }
+}
+
+impl ShardLeaders {
+    fn of(&self, shard: ShardId) -> MutexGuard<'_, RunningLeader> {
+        self.0[usize::from(shard.0)].lock()
+    }
+}
+
+impl RunningLeader {
+    fn wake(&mut self) {
+        for ticket in self.rules.take_woken() {
+            self.sleepers.remove(&ticket);
+        }
+    }
+}
+
+/// A request that its leader knows. It ends when this is dropped.
+pub(super) struct RequestUnderWay<'a> {
+    leaders: &'a ShardLeaders,
+    shard: ShardId,
+    pending: Option<PendingRequest>,
+    /// Set once it has waited.
+    ticket: Option<RequestTicket>,
+    fate: Fate,
+}
+
+impl Drop for RequestUnderWay<'_> {
+    fn drop(&mut self) {
+        let mut leader = self.leaders.of(self.shard);
+        if let Some(ticket) = self.ticket {
+            leader.sleepers.remove(&ticket);
+        }
+        if let Some(pending) = self.pending.take() {
+            leader.rules.finish(Instant::now(), pending, self.fate);
+        }
+        leader.wake();
+    }
+}
+
+impl ShardService {
+    /// Waits as long as the leader says. Returns its last step, which is no wait.
+    pub(super) async fn await_turn(
+        &self,
+        (group, shard): (&Group, ShardId),
+        deadline: Instant,
+        pending: PendingRequest,
+    ) -> CallResult<(LeaderStep, RequestUnderWay<'_>)> {
+        let mut request = RequestUnderWay {
+            leaders: &self.leaders,
+            shard,
+            pending: Some(pending),
+            ticket: None,
+            fate: Fate::Dropped,
+        };
+        loop {
+            let (until, woken) = {
+                let mut leader = self.leaders.of(shard);
+                let pending = request.pending.as_mut().expect("only a drop takes it");
+                let now = Instant::now();
+                let step = group.read_local(|store| leader.rules.step(now, store, pending));
+                leader.wake();
+                let (ticket, until) = match step.map_err(|fault| self.fault.report(&fault))? {
+                    LeaderStep::Wait(ticket, until) => (ticket, until),
+                    step @ (LeaderStep::Serve | LeaderStep::Recall(_)) => {
+                        return Ok((step, request));
+                    }
+                };
+                let (wake, woken) = oneshot::channel();
+                leader.sleepers.insert(ticket, wake);
+                request.ticket = Some(ticket);
+                (until, woken)
+            };
+            // In a box, because requests that do not wait must not pay for its size.
+            let _ = Box::pin(tokio::time::timeout_at(until.min(deadline).into(), woken)).await;
+            if Instant::now() >= deadline {
+                return Err(CallError::Deadline);
+            }
+            require_leader(group)?;
+        }
+    }
+
+    /// Runs a change for `client`, after the recalls and leases that it has to wait for.
+    pub(super) async fn change_in_turn(
+        &self,
+        group: &Group,
+        shard: ShardId,
+        caller: RequestContext,
+        client: u64,
+        (id, change): (RequestId, ShardChange),
+    ) -> CallResult<ShardReply> {
+        require_leader(group)?;
+        if !group.has_applied_own_term() {
+            // A new leader may not have applied all drafts yet.
+            let ready = Box::pin(group.ready_to_read(caller.deadline));
+            ready.await.map_err(not_read)?;
+        }
+        let pending = group
+            .read_local(|store| PendingRequest::change(shard, store, client, &change))
+            .map_err(|fault| self.fault.report(&fault))?;
+        let turn = self.await_turn((group, shard), caller.deadline, pending);
+        let (_, mut request) = turn.await?;
+        request.fate = Fate::Unknown; // if this task is dropped
+        let answer = self.change(group, shard, caller, (id, change)).await;
+        request.fate = Fate::of(&answer);
+        answer
+    }
+
+    /// Takes an owner's answer to a recall, and waits for the next recall.
+    pub(super) async fn await_recall(
+        &self,
+        group: &Group,
+        shard: ShardId,
+        caller: RequestContext,
+        poll: RecallRequest,
+    ) -> CallResult<ShardReply> {
+        // A deposed leader must not keep the owner from the new one.
+        let deadline = caller.deadline;
+        group.ready_to_read(deadline).await.map_err(not_read)?;
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        let pending = PendingRequest::poll(poll, timeout);
+        let (step, _) = self.await_turn((group, shard), deadline, pending).await?;
+        Ok(ShardReply::Recall(match step {
+            LeaderStep::Recall(recall) => recall,
+            LeaderStep::Serve | LeaderStep::Wait(..) => None,
+        }))
+    }
+
+    /// Grants a lease of a directory and returns its entries.
+    pub(super) async fn lease(
+        &self,
+        group: &Group,
+        shard: ShardId,
+        caller: RequestContext,
+        wanted: &LeaseRequest,
+    ) -> CallResult<ShardReply> {
+        let reign = group
+            .leader_lease(caller.deadline, LEASE_MAX)
+            .await
+            .map_err(not_read)?;
+        let Some(reign) = reign else {
+            return Ok(ShardReply::Leased(None));
+        };
+        let reign = Reign {
+            epoch: reign.epoch,
+            until: reign.until,
+        };
+        let granted = {
+            let rules = &mut self.leaders.of(shard).rules;
+            group.read_local(|store| rules.grant(Instant::now(), store, reign, wanted))
+        };
+        let Some(lease) = granted.map_err(|fault| self.fault.report(&fault))? else {
+            return Ok(ShardReply::Leased(None));
+        };
+        group
+            .read_local(|store| lease.reply(Instant::now(), store))
+            .map_err(|fault| self.fault.report(&fault))?
+            .map_err(CallError::Refused)
+    }
+}
+
+/// Sends the client to the leader, unless this replica believes that it leads.
+pub(super) fn require_leader(group: &Group) -> CallResult<()> {
+    if group.is_leader() {
+        return Ok(());
+    }
+    let leader = group.leader();
+    Err(CallError::NotLeader { leader })
+}

@@ -1,0 +1,188 @@
+//! Generates commits, drafts and locks.
+
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{
+    AbandonedStep, CommitContent, ContentChange, CreateTransient, DestroyTransient, DraftAccess,
+    DraftFate, DraftTerms, EndDraft, ExtentProofs, KeepOld, LastContent, LockKind, LockRange,
+    LockSpace, NewContent, RenewDraft, SaveDraft, SetLocks, SettleAbandoned, ShardChange as C,
+    ShardQuery, ShardReply, TransientInfo, WatchFiles,
+};
+use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, ShardId};
+
+use super::generator::ChangeGenerator;
+use crate::draft_terms;
+use crate::testing::{Bench, NEW};
+
+const FOREIGN: InodeId = InodeId::new(eggs_proto::InodeKind::Directory, ShardId(1), 1);
+
+impl ChangeGenerator {
+    pub(super) fn version_change(&mut self, bench: &Bench) -> C {
+        let place = self.place();
+        let named = self.known(bench, InodeId::ROOT, &place.name);
+        let (file, cookie, known) = self.draft(bench);
+        let terms = DraftTerms {
+            owner: self.below(2),
+            place: place.clone(),
+            replaces: Some(named).filter(|_| self.below(2) == 0),
+            at_deadline: self.fate(),
+        };
+        let is_away = known
+            .as_ref()
+            .is_some_and(|terms| terms.place.dir == FOREIGN);
+        let settles = is_away && self.below(3) == 0;
+        match if settles { 13 } else { self.below(20) } {
+            16..=19 => C::CreateTransient(CreateTransient {
+                dir: place.dir,
+                attributes: NEW,
+                note: String::new(),
+            }),
+            0..=4 => self.commit(bench, (named, None), place),
+            5..=6 => self.commit(bench, (file, Some(cookie)), place),
+            7..=9 => {
+                let (file, cookie) = self.file();
+                let content = self.new_content(bench);
+                C::SaveDraft(SaveDraft {
+                    file,
+                    cookie,
+                    content,
+                    attributes: NEW,
+                    ctime: None,
+                    terms,
+                })
+            }
+            10 => C::RenewDraft(RenewDraft {
+                file,
+                cookie,
+                terms,
+            }),
+            11 => C::EndDraft(EndDraft {
+                file,
+                cookie,
+                fate: self.fate(),
+                new_name: known
+                    .filter(|terms| terms.replaces.is_none())
+                    .map(|terms| terms.place),
+            }),
+            12 => C::DestroyTransient(DestroyTransient { file }),
+            13 if !is_away => C::WatchFiles(WatchFiles {
+                files: vec![(FOREIGN, named)],
+            }),
+            13 => C::SettleAbandoned(SettleAbandoned {
+                file,
+                place: known.map_or(place, |terms| terms.place),
+                step: [
+                    AbandonedStep::Check,
+                    AbandonedStep::Adopt,
+                    AbandonedStep::Expire,
+                ][self.below(3) as usize],
+            }),
+            _ => C::SetLocks(SetLocks {
+                file: named,
+                client: self.below(2),
+                continues: self.below(4) == 0,
+                locks: (0..self.below(3)).map(|_| self.range()).collect(),
+            }),
+        }
+    }
+
+    fn commit(
+        &mut self,
+        bench: &Bench,
+        (file, cookie): (InodeId, Option<Cookie>),
+        place: EntryName,
+    ) -> C {
+        let base = self.stamp(bench, file);
+        let page = PAGE_BYTES as u64;
+        let change = match self.below(3) {
+            0 => ContentChange::Append(self.content()),
+            1 => ContentChange::Extend {
+                base,
+                start: (base.size / page).saturating_sub(self.below(3)) * page,
+                content: self.new_content(bench),
+            },
+            _ => ContentChange::Replace {
+                base: Some(base).filter(|_| self.below(2) == 0),
+                content: self.new_content(bench),
+                place,
+                keep: [KeepOld::Always, KeepOld::Sometimes][self.below(2) as usize],
+            },
+        };
+        let at_deadline = self.fate();
+        C::Commit(CommitContent {
+            file,
+            draft: cookie.map(|cookie| DraftAccess {
+                cookie,
+                at_deadline,
+            }),
+            client: self.below(2),
+            change,
+            mtime: None,
+        })
+    }
+
+    /// The stamp of a file. Sometimes another one.
+    pub(super) fn stamp(&mut self, bench: &Bench, file: InodeId) -> ContentStamp {
+        let guess = ContentStamp {
+            version: self.inode(),
+            size: self.number(),
+        };
+        let known = bench.stat(file).ok().filter(|_| self.below(10) > 0);
+        known.map_or(guess, |stat| stat.content())
+    }
+
+    pub(super) fn range(&mut self) -> LockRange {
+        LockRange {
+            space: [LockSpace::Flock, LockSpace::Record, LockSpace::Turn][self.below(3) as usize],
+            first: self.below(3),
+            last: self.number(),
+            kind: [LockKind::Shared, LockKind::Exclusive][self.below(2) as usize],
+        }
+    }
+
+    /// A draft with its terms. If there is none, any transient file.
+    fn draft(&mut self, bench: &Bench) -> (InodeId, Cookie, Option<DraftTerms>) {
+        let (after, limit) = (None, 100);
+        let visited = bench.query(&ShardQuery::VisitTransients { after, limit });
+        let Ok(ShardReply::Transients { transients, .. }) = visited else {
+            panic!("no transient files");
+        };
+        let with_terms = |TransientInfo { file, .. }| {
+            let terms = draft_terms(ShardId(0), &bench.store, file).expect("no fault")?;
+            let known = self.files.iter().find(|known| known.0 == file);
+            Some((file, known.map_or(Cookie(0), |known| known.1), Some(terms)))
+        };
+        let drafts: Vec<_> = transients.into_iter().filter_map(with_terms).collect();
+        let (file, cookie) = self.file();
+        self.of(&drafts).unwrap_or((file, cookie, None))
+    }
+
+    /// Mostly of a transient file that is still there.
+    fn new_content(&mut self, bench: &Bench) -> NewContent {
+        let mut left = self.files.clone();
+        left.retain(|(file, _)| bench.stat(*file).is_ok());
+        let guess = self.file();
+        let latest = left.pop().filter(|_| self.below(4) > 0);
+        let (file, cookie) = latest.unwrap_or(guess);
+        let last = match self.below(3) {
+            0 => LastContent::Inline(self.content()),
+            1 => LastContent::Proofs(Vec::new()),
+            _ => LastContent::Proofs(vec![ExtentProofs {
+                offset: 0,
+                proofs: self.proofs(bench, file, 0),
+            }]),
+        };
+        NewContent { file, cookie, last }
+    }
+
+    fn place(&mut self) -> EntryName {
+        let dir = self.dir();
+        EntryName {
+            dir: if self.below(3) == 0 { FOREIGN } else { dir },
+            name: self.name(),
+        }
+    }
+
+    fn fate(&mut self) -> DraftFate {
+        [DraftFate::Show, DraftFate::SetAside][self.below(2) as usize]
+    }
+}

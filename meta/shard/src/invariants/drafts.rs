@@ -1,0 +1,50 @@
+//! Compares the index of drafts with the drafts.
+
+use eggs_machine::{Fault, from_bytes};
+use eggs_proto::InodeId;
+use eggs_proto::audit::{Finding, FindingCode};
+
+use super::cursor::AuditStage;
+use super::walk::AuditWalk;
+use crate::keys;
+use crate::records::{FileRecord, InodeRecord};
+use crate::state::{DraftList, KeyRange, listings};
+
+impl AuditWalk<'_> {
+    /// Finds drafts that are not listed exactly once.
+    pub(super) fn judge_draft(&mut self, id: InodeId, file: &FileRecord) -> Result<(), Fault> {
+        for (subject, entry) in listings(id, file) {
+            let drafts = self.read.drafts(subject)?;
+            let count = drafts.iter().filter(|listed| **listed == entry).count();
+            if count != 1 {
+                let detail = format!("{subject} lists it {count} times");
+                self.find(Finding::new(FindingCode::DraftIndex, detail).of_inode(id));
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds entries without a matching draft.
+    pub(super) fn drafts(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan(&KeyRange::from(keys::DRAFTS, from), |walk, key, value| {
+            let subject = keys::parse_inode(key)?;
+            let DraftList(drafts) = from_bytes(value)?;
+            for entry in drafts {
+                walk.spend(0);
+                let wanted = match walk.read.inode(entry.draft)? {
+                    Some(InodeRecord::File(file)) => listings(entry.draft, &file),
+                    Some(InodeRecord::Directory(_)) | None => Vec::new(),
+                };
+                if !wanted.contains(&(subject, entry)) {
+                    let detail = format!("it is no such draft of {subject}");
+                    walk.find(Finding::new(FindingCode::DraftIndex, detail).of_inode(entry.draft));
+                }
+            }
+            Ok(())
+        })?;
+        Ok(match rest {
+            Some(from) => AuditStage::Drafts { from },
+            None => AuditStage::End,
+        })
+    }
+}

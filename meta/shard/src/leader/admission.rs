@@ -1,0 +1,78 @@
+//! Decides whether a change is accepted when the metadata disks or a quota are nearly full.
+//!
+//! A refusal normally goes through the log, because a retry of an accepted change must get the
+//! first reply. It takes a few bytes of the reserved space. Once the reserve is used up, the leader
+//! refuses clients without logging. A retry of a recently accepted change may then be refused, too.
+
+use eggs_proto::hello::PeerRole;
+use eggs_proto::registry::SpaceLevel;
+use eggs_proto::{Growth, Refusal};
+
+/// The leader's decision about a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Admission {
+    /// Propose the change.
+    Propose,
+    /// Put a refusal into the log.
+    RefuseInLog(Refusal),
+    /// Refuse without logging.
+    RefuseAtOnce(Refusal),
+}
+
+/// Decides about a change or a transaction. `origin` is the role of the sender, and `quota` is the
+/// refusal of a quota without room.
+pub fn admit(
+    growth: Growth,
+    origin: PeerRole,
+    space: SpaceLevel,
+    quota: Option<Refusal>,
+) -> Admission {
+    match (growth, space, origin) {
+        (Growth::Finishes, _, _) | (Growth::Grows, SpaceLevel::Ample, _) => {
+            quota.map_or(Admission::Propose, Admission::RefuseInLog)
+        }
+        // A refusal of a CDC step is final for its transaction. So servers always get one that is
+        // in the log.
+        (Growth::Grows, SpaceLevel::Low, _)
+        | (Growth::Grows, SpaceLevel::Critical, PeerRole::Server) => {
+            Admission::RefuseInLog(Refusal::MetadataFull)
+        }
+        (Growth::Grows, SpaceLevel::Critical, PeerRole::Client) => {
+            Admission::RefuseAtOnce(Refusal::MetadataFull)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use Admission::{Propose, RefuseAtOnce, RefuseInLog};
+    use PeerRole::{Client, Server};
+    use Refusal::{MetadataFull, QuotaExceeded};
+    use SpaceLevel::{Ample, Critical, Low};
+
+    use super::*;
+
+    #[test]
+    fn what_frees_space_always_has_room() {
+        for space in [Ample, Low, Critical] {
+            for origin in [Client, Server] {
+                assert_eq!(admit(Growth::Finishes, origin, space, None), Propose);
+            }
+        }
+    }
+
+    #[test]
+    fn growth_is_refused_and_steps_get_an_answer_that_holds() {
+        let room = |origin, space| admit(Growth::Grows, origin, space, None);
+        assert_eq!(room(Client, Ample), Propose);
+        assert_eq!(room(Client, Low), RefuseInLog(MetadataFull));
+        assert_eq!(room(Client, Critical), RefuseAtOnce(MetadataFull));
+        assert_eq!(room(Server, Critical), RefuseInLog(MetadataFull));
+    }
+
+    #[test]
+    fn a_full_quota_refuses_through_the_log() {
+        let verdict = admit(Growth::Finishes, Client, Critical, Some(QuotaExceeded));
+        assert_eq!(verdict, RefuseInLog(QuotaExceeded));
+    }
+}

@@ -1,0 +1,364 @@
+//! Directory leases: they let clients answer lookups from their own cache (ADR 49).
+//!
+//! A client with a lease answers lookups in the directory from its cache. Before another client
+//! changes the directory, the leader waits until the lease has ended.
+//!
+//! Leases exist only in the leader's memory. None outlasts the leader lease: the time in which no
+//! other replica can become leader. See [Gray and Cheriton,
+//! 1989](https://doi.org/10.1145/74850.74870).
+//!
+//! The module does no I/O. The caller passes the time and does the waiting.
+//!
+//! **Invariant:** while a lease lasts, the leader proposes changes of the directory only for the
+//! client that holds it.
+//! **Invariant:** a client whose lease keeps its number has missed no change by another client.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use eggs_proto::shard::Touched;
+use eggs_proto::{CallError, CallResult, InodeId};
+
+/// The largest number of directories with leases in one shard. Further requests get none.
+const DIRECTORIES_MAX: usize = 4096;
+/// The largest number of clients with a lease of the same directory.
+const HOLDERS_MAX: usize = 16;
+/// After a change had to wait for leases of a directory, the leader grants none for this time. The
+/// time doubles with each wait in a row.
+const QUIET_MIN: Duration = Duration::from_secs(5);
+const QUIET_MAX: Duration = Duration::from_secs(600);
+
+/// All leases of one shard.
+#[derive(Debug, Default)]
+pub struct Leases {
+    /// The leadership in which the leases were granted. Another replica may have led since.
+    epoch: (u64, u64),
+    directories: BTreeMap<InodeId, LeasedDirectory>,
+    /// The number of pending changes that may alter any directory.
+    any: u32,
+    /// The number of changes begun so far. It numbers the changes.
+    begun: u64,
+    /// Set while the outcome of a change is unknown. The leader knows it once a change with at
+    /// least this number is applied.
+    undecided: Option<u64>,
+}
+
+#[derive(Debug, Default)]
+struct LeasedDirectory {
+    leases: Vec<ClientLease>,
+    /// The clients with a pending change of the directory.
+    changing: Vec<u64>,
+    /// The start of the last wait for leases, and the number of waits in a row.
+    waited: Option<(Instant, u32)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ClientLease {
+    client: u64,
+    /// The number of the lease. It changes if another client could have changed the directory.
+    id: u64,
+    until: Instant,
+    /// Set when another client changes the directory. The next grant then gets a new number.
+    last: bool,
+}
+
+/// A pending change. The caller returns it to [`Leases::end`].
+#[derive(Debug)]
+#[must_use]
+pub struct Turn {
+    client: u64,
+    touched: Touched,
+    number: u64,
+}
+
+/// The outcome of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fate {
+    /// The change was applied.
+    Applied,
+    /// The change will never be in the log.
+    Dropped,
+    /// The change may still be applied.
+    Unknown,
+}
+
+impl Fate {
+    /// Derives from the reply whether a change went through the log.
+    pub const fn of<T>(answer: &CallResult<T>) -> Self {
+        match answer {
+            Ok(_) => Self::Applied,
+            // A refused change has no effect on the directory, logged or not.
+            Err(
+                CallError::Refused(_)
+                | CallError::NotLeader { .. }
+                | CallError::NotHosted
+                | CallError::Overloaded
+                | CallError::Malformed
+                | CallError::Forbidden,
+            ) => Self::Dropped,
+            Err(CallError::Deadline | CallError::Unavailable(_)) => Self::Unknown,
+        }
+    }
+}
+
+/// The leader lease: until when no other replica can become leader.
+#[derive(Clone, Copy, Debug)]
+pub struct Reign {
+    /// Differs if another replica may have led meanwhile, or if the state was replaced.
+    pub epoch: (u64, u64),
+    /// The end of the leader lease.
+    pub until: Instant,
+}
+
+impl LeasedDirectory {
+    fn is_idle(&self, now: Instant) -> bool {
+        let quiet = self.waited.is_none_or(|waited| quiet_until(waited) <= now);
+        self.changing.is_empty() && quiet && self.leases.iter().all(|lease| lease.until <= now)
+    }
+}
+
+fn quiet_until((since, times): (Instant, u32)) -> Instant {
+    let factor = 1 << times.saturating_sub(1).min(16);
+    since + (QUIET_MIN * factor).min(QUIET_MAX)
+}
+
+impl Leases {
+    /// Begins a change. From now on, only `client` can get a lease of the directories that the
+    /// change may alter. Returns the time to wait for before proposing the change.
+    pub fn begin(
+        &mut self,
+        now: Instant,
+        client: u64,
+        touched: Touched,
+    ) -> (Turn, Option<Instant>) {
+        self.begun += 1;
+        let pending = Turn {
+            client,
+            touched,
+            number: self.begun,
+        };
+        let until = match touched {
+            Touched::None => None,
+            Touched::One(dir) => {
+                let directory = self.directories.entry(dir).or_default();
+                directory.changing.push(client);
+                end_others(directory, now, client)
+            }
+            Touched::Any => {
+                self.any += 1;
+                let all = self.directories.values_mut();
+                all.filter_map(|directory| end_others(directory, now, client))
+                    .max()
+            }
+        };
+        (pending, until)
+    }
+
+    /// Ends a change.
+    pub fn end(&mut self, now: Instant, pending: Turn, outcome: Fate) {
+        match pending.touched {
+            Touched::None => {}
+            Touched::One(dir) => {
+                if let Some(directory) = self.directories.get_mut(&dir) {
+                    let mut changing = directory.changing.iter();
+                    if let Some(at) = changing.position(|client| *client == pending.client) {
+                        directory.changing.swap_remove(at);
+                    }
+                    if directory.leases.is_empty() && directory.is_idle(now) {
+                        self.directories.remove(&dir);
+                    }
+                }
+            }
+            Touched::Any => self.any -= 1,
+        }
+        match outcome {
+            // The log is ordered. Each change that began earlier is applied by now, or never will
+            // be.
+            Fate::Applied if self.undecided.is_some_and(|since| pending.number >= since) => {
+                self.undecided = None;
+            }
+            Fate::Applied | Fate::Dropped => {}
+            Fate::Unknown => self.undecided = Some(self.begun + 1),
+        }
+    }
+
+    /// Grants or extends a lease and returns its number.
+    ///
+    /// The number is `id`, or the previous number if no other client could have changed the
+    /// directory since. Returns `None` while another client changes the directory, and for a while
+    /// after a change had to wait for leases.
+    pub fn grant(
+        &mut self,
+        now: Instant,
+        leader: Reign,
+        (client, dir): (u64, InodeId),
+        id: u64,
+    ) -> Option<u64> {
+        if leader.epoch != self.epoch {
+            // Another leader did not know these leases and did not wait for them.
+            self.epoch = leader.epoch;
+            for directory in self.directories.values_mut() {
+                directory.leases.clear();
+            }
+        }
+        if self.any > 0 || self.undecided.is_some() || leader.until <= now {
+            return None;
+        }
+        if self.directories.len() >= DIRECTORIES_MAX && !self.directories.contains_key(&dir) {
+            self.directories
+                .retain(|_, directory| !directory.is_idle(now));
+            if self.directories.len() >= DIRECTORIES_MAX {
+                return None;
+            }
+        }
+        let directory = self.directories.entry(dir).or_default();
+        let is_quiet = directory
+            .waited
+            .is_some_and(|waited| now < quiet_until(waited));
+        if is_quiet || directory.changing.iter().any(|other| *other != client) {
+            return None;
+        }
+        let until = leader.until;
+        let held = directory.leases.iter_mut().find(|h| h.client == client);
+        if let Some(held) = held {
+            if held.last {
+                (held.id, held.last) = (id, false);
+            }
+            held.until = held.until.max(until);
+            return Some(held.id);
+        }
+        if directory.leases.len() >= HOLDERS_MAX {
+            directory.leases.retain(|lease| lease.until > now);
+            if directory.leases.len() >= HOLDERS_MAX {
+                return None;
+            }
+        }
+        directory.leases.push(ClientLease {
+            client,
+            id,
+            until,
+            last: false,
+        });
+        Some(id)
+    }
+}
+
+/// Marks the leases of all other clients as their last ones. Returns when the last of them ends.
+fn end_others(directory: &mut LeasedDirectory, now: Instant, client: u64) -> Option<Instant> {
+    directory
+        .leases
+        .retain(|lease| lease.client == client || lease.until > now);
+    let others = directory.leases.iter_mut();
+    let others = others.filter(|lease| lease.client != client);
+    let (mut until, mut is_first) = (None, false);
+    for lease in others {
+        is_first |= !lease.last;
+        lease.last = true;
+        until = until.max(Some(lease.until));
+    }
+    if is_first {
+        let times = directory.waited.map_or(0, |(_, times)| times);
+        directory.waited = Some((now, times.saturating_add(1)));
+    }
+    until
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DIR: InodeId = InodeId::ROOT;
+    const ONE: Touched = Touched::One(DIR);
+
+    struct Table {
+        leases: Leases,
+        now: Instant,
+    }
+
+    impl Table {
+        fn new() -> Self {
+            Self {
+                leases: Leases::default(),
+                now: Instant::now(),
+            }
+        }
+
+        fn begin(&mut self, client: u64) -> (Turn, Option<Instant>) {
+            self.leases.begin(self.now, client, ONE)
+        }
+
+        fn grant(&mut self, client: u64, dir: InodeId) -> Option<u64> {
+            let leader = Reign {
+                epoch: (1, 0),
+                until: self.now + Duration::from_millis(400),
+            };
+            let id = client * 1000;
+            self.leases.grant(self.now, leader, (client, dir), id)
+        }
+    }
+
+    /// `client/core/src/leases/tests.rs` tests how lease and client cache work together.
+    #[test]
+    fn a_change_whose_outcome_is_unknown_is_decided_by_one_that_was_begun_later() {
+        let mut table = Table::new();
+        let (lost, _) = table.begin(1);
+        let (beside, _) = table.begin(2);
+        table.leases.end(table.now, lost, Fate::Unknown);
+        table.leases.end(table.now, beside, Fate::Applied);
+        assert_eq!(table.grant(3, DIR), None, "the lost one may come after it");
+        let (refused, _) = table.begin(1);
+        table.leases.end(table.now, refused, Fate::Dropped);
+        assert_eq!(table.grant(3, DIR), None, "that one never was in the log");
+        let (later, _) = table.begin(1);
+        table.leases.end(table.now, later, Fate::Applied);
+        assert!(table.grant(3, DIR).is_some());
+    }
+
+    #[test]
+    fn who_makes_others_wait_gets_no_lease_for_longer_and_longer() {
+        let mut table = Table::new();
+        let mut pause = QUIET_MIN;
+        for _ in 0..10 {
+            assert!(table.grant(1, DIR).is_some());
+            let (pending, until) = table.begin(2);
+            assert!(until.is_some_and(|until| until > table.now));
+            table.leases.end(table.now, pending, Fate::Applied);
+            table.now += pause - Duration::from_millis(1);
+            assert_eq!(table.grant(1, DIR), None);
+            table.now += Duration::from_millis(1);
+            pause = (pause * 2).min(QUIET_MAX);
+        }
+    }
+
+    #[test]
+    fn a_repair_waits_for_all_leases_and_prevents_new_ones() {
+        let mut table = Table::new();
+        assert!(table.grant(1, DIR).is_some());
+        let (pending, until) = table.leases.begin(table.now, 2, Touched::Any);
+        assert!(until.is_some());
+        let other = InodeId::new(eggs_proto::InodeKind::Directory, eggs_proto::ShardId(0), 9);
+        assert_eq!(table.grant(1, other), None);
+        table.leases.end(table.now, pending, Fate::Applied);
+        assert!(table.grant(1, other).is_some());
+    }
+
+    #[test]
+    fn the_table_has_a_limit_and_empties_itself() {
+        let mut table = Table::new();
+        let dir = |counter| {
+            let kind = eggs_proto::InodeKind::Directory;
+            InodeId::new(kind, eggs_proto::ShardId(0), counter)
+        };
+        for counter in 0..DIRECTORIES_MAX as u64 {
+            assert!(table.grant(1, dir(counter)).is_some());
+        }
+        assert_eq!(table.grant(1, dir(1 << 20)), None);
+        table.now += Duration::from_millis(400);
+        assert!(table.grant(1, dir(1 << 20)).is_some());
+        assert_eq!(table.leases.directories.len(), 1);
+        for client in 2..=HOLDERS_MAX as u64 {
+            assert!(table.grant(client, dir(1 << 20)).is_some());
+        }
+        assert_eq!(table.grant(99, dir(1 << 20)), None);
+    }
+}

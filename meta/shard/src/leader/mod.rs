@@ -1,0 +1,213 @@
+//! What the leader of a shard decides from its memory: when a request is served, and which client
+//! gets a lease. The server and the simulators only execute these decisions.
+//!
+//! The module does no I/O. The caller passes the time and the state, and does the waiting. A
+//! process keeps one [`ShardLeader`] for each shard, whether it leads or not.
+//!
+//! A request takes these steps:
+//!
+//! 1. The caller makes a [`PendingRequest`] from the leader's current state. Most queries need
+//!    none. A follower that gets one for a query sends the client to the leader.
+//! 2. It calls [`ShardLeader::step`] until the result is no [`LeaderStep::Wait`].
+//! 3. It serves the request: it answers a query anew, or proposes a change if [`admit`] agrees.
+//! 4. It calls [`ShardLeader::finish`] before it replies, and also if it gives up at any step.
+//!
+//! After `step` and `finish`, [`ShardLeader::take_woken`] names the requests whose wait ends early.
+//! An extra call of `step` does no harm, so a simulator may step all waiting requests instead.
+//!
+//! A request for a lease never waits: see [`ShardLeader::grant`]. Quotas and the rights of
+//! restricted clients depend on other shards: see `QuotaCheck` and `AccessCheck` in `eggs-cluster`.
+//!
+//! **Invariant:** a request waits for recalls for at most [`RECALL_MS`], and then for leases.
+//! **Invariant:** no client gets a lease of a directory in which another client has a draft.
+
+mod admission;
+mod grant;
+mod leases;
+mod pending;
+mod recalls;
+#[cfg(test)]
+mod tests;
+
+use std::time::{Duration, Instant};
+
+use eggs_machine::bugs::{Bug, planted};
+use eggs_machine::{Fault, StoreRead};
+use eggs_proto::shard::{LeaseRequest, RecallId, RecallRequest};
+use eggs_proto::{RECALL_MS, ShardId};
+
+pub use admission::{Admission, admit};
+pub use grant::{GrantedLease, LEASE_MAX};
+pub use leases::{Fate, Leases, Reign, Turn};
+pub use pending::PendingRequest;
+use pending::{DraftNews, RequestKind};
+use recalls::{RecallTable, WaitReason};
+
+use crate::{DraftSubject, draft_owners};
+
+const RECALL: Duration = Duration::from_millis(RECALL_MS);
+
+/// The leases and recalls of one shard.
+#[derive(Debug)]
+pub struct ShardLeader {
+    shard: ShardId,
+    leases: Leases,
+    recalls: RecallTable,
+    /// Requests, recalls and leases take their numbers from one sequence, which starts after this.
+    first: u64,
+    last: u64,
+}
+
+/// Identifies a waiting request at its [`ShardLeader`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct RequestTicket(u64);
+
+/// What the caller does next with a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LeaderStep {
+    /// It steps again at this time, or when the ticket is woken.
+    Wait(RequestTicket, Instant),
+    /// It answers the query from the current state, or proposes the change.
+    Serve,
+    /// It answers the poll with `ShardReply::Recall`.
+    Recall(Option<RecallId>),
+}
+
+impl ShardLeader {
+    /// `entropy` must be random for each start of a process. It keeps the numbers of different
+    /// leaders apart.
+    pub fn new(shard: ShardId, entropy: u64) -> Self {
+        let first = entropy >> 1; // leaves room to count
+        Self {
+            shard,
+            leases: Leases::default(),
+            recalls: RecallTable::default(),
+            first,
+            last: first,
+        }
+    }
+
+    /// Decides whether a request still waits. `store` must contain all finished changes. Only a
+    /// request that has met a draft reads it.
+    pub fn step(
+        &mut self,
+        now: Instant,
+        store: &dyn StoreRead,
+        request: &mut PendingRequest,
+    ) -> Result<LeaderStep, Fault> {
+        let (ticket, arrived) = match request.arrival {
+            Some(arrival) => arrival,
+            None => self.arrive(now, request),
+        };
+        self.recalls.unpark(ticket, request.parked.take());
+        if let Some(until) = self.recall(now, store, request, (ticket, arrived))? {
+            return Ok(LeaderStep::Wait(ticket, until));
+        }
+        Ok(match &mut request.kind {
+            RequestKind::Query => LeaderStep::Serve,
+            RequestKind::Change(change) => {
+                let begin = || self.leases.begin(now, change.client, change.touched);
+                match change.turn.get_or_insert_with(begin) {
+                    (_, Some(until)) if now < *until && !planted(Bug::LeaseNotAwaited) => {
+                        LeaderStep::Wait(ticket, *until)
+                    }
+                    (_, Some(_) | None) => LeaderStep::Serve,
+                }
+            }
+            RequestKind::Poll(RecallRequest { owner, .. }, patience) => {
+                let (reason, until) = (WaitReason::Recall(*owner), arrived + *patience);
+                if self.recalls.is_wanted(*owner) {
+                    LeaderStep::Recall(Some(RecallId(self.number())))
+                } else if now >= until {
+                    LeaderStep::Recall(None)
+                } else {
+                    request.parked = Some(reason);
+                    LeaderStep::Wait(ticket, self.recalls.park(now, (ticket, reason), until))
+                }
+            }
+        })
+    }
+
+    /// Ends a request. `fate` only matters for a change that was served: see [`Fate::of`].
+    pub fn finish(&mut self, now: Instant, request: PendingRequest, fate: Fate) {
+        if let Some((ticket, _)) = request.arrival {
+            self.recalls.unpark(ticket, request.parked);
+        }
+        let RequestKind::Change(change) = request.kind else {
+            return;
+        };
+        if let Some((turn, _)) = change.turn {
+            self.leases.end(now, turn, fate);
+        }
+        match (change.news, fate) {
+            (None, _) | (_, Fate::Dropped) => {}
+            (Some(DraftNews::Saved(owner)), _) => self.recalls.end_silence(owner),
+            (Some(DraftNews::Left(owner)), _) => self.recalls.wake(WaitReason::Answer(owner)),
+        }
+    }
+
+    /// Returns the waiting requests that the caller has to step now. Some may have ended by now.
+    pub fn take_woken(&mut self) -> Vec<RequestTicket> {
+        self.recalls.take_woken()
+    }
+
+    /// Grants or extends a lease. With `None`, the reply is `Leased(None)`.
+    ///
+    /// `reign` ends at most [`LEASE_MAX`] from now. `store` must contain all finished changes.
+    pub fn grant(
+        &mut self,
+        now: Instant,
+        store: &dyn StoreRead,
+        reign: Reign,
+        wanted: &LeaseRequest,
+    ) -> Result<Option<GrantedLease>, Fault> {
+        // The client would answer lookups itself, and so never recall the draft.
+        let owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
+        if owners.iter().any(|owner| *owner != wanted.client) {
+            return Ok(None);
+        }
+        let fresh = self.number();
+        let granted = (self.leases).grant(now, reign, (wanted.client, wanted.dir), fresh);
+        Ok(granted.map(|id| GrantedLease::new(self.shard, wanted, id, reign.until)))
+    }
+
+    fn arrive(&mut self, now: Instant, request: &mut PendingRequest) -> (RequestTicket, Instant) {
+        if let RequestKind::Poll(poll, _) = &request.kind {
+            let is_ours = |id: &RecallId| self.first < id.0 && id.0 <= self.last;
+            let answered = poll.answered.filter(is_ours);
+            self.recalls.note_poll(now, poll.owner, answered);
+        }
+        *request.arrival.insert((RequestTicket(self.number()), now))
+    }
+
+    /// Recalls the drafts that a request has met, and that still exist. Returns until when it
+    /// waits.
+    fn recall(
+        &mut self,
+        now: Instant,
+        store: &dyn StoreRead,
+        request: &mut PendingRequest,
+        (ticket, arrived): (RequestTicket, Instant),
+    ) -> Result<Option<Instant>, Fault> {
+        if now >= arrived + RECALL || planted(Bug::DraftNotRecalled) {
+            request.met.owners.clear();
+        }
+        request.met.forget_ended(self.shard, store)?;
+        // All owners are recalled at once. The request sleeps until one of them answers.
+        let mut first = None;
+        request.met.owners.retain(|owner| {
+            let until = self.recalls.recall(now, *owner, ticket);
+            first = first.or(until.map(|until| (WaitReason::Answer(*owner), until)));
+            until.is_some()
+        });
+        Ok(first.map(|(reason, until)| {
+            request.parked = Some(reason);
+            (self.recalls).park(now, (ticket, reason), until.min(arrived + RECALL))
+        }))
+    }
+
+    const fn number(&mut self) -> u64 {
+        self.last += 1;
+        self.last
+    }
+}

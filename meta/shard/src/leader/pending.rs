@@ -1,0 +1,292 @@
+//! A request on its way through the leader, and the drafts that it has met.
+
+use std::time::{Duration, Instant};
+
+use eggs_machine::{Fault, StoreRead};
+use eggs_proto::hello::PeerRole;
+use eggs_proto::shard::{
+    CommitContent, PublishTarget, RecallRequest, ShardChange as C, ShardQuery as Q, ShardReply,
+    Touched,
+};
+use eggs_proto::{InodeId, Name, RECALL_POLL_MS, ShardId};
+
+use super::recalls::WaitReason;
+use super::{RequestTicket, Turn};
+use crate::{DraftSubject, draft_owners, draft_terms};
+
+/// A request that may have to wait. The caller passes it to [`ShardLeader`](super::ShardLeader).
+#[derive(Debug)]
+#[must_use]
+pub struct PendingRequest {
+    pub(super) kind: RequestKind,
+    pub(super) met: MetDrafts,
+    /// Set by its first step.
+    pub(super) arrival: Option<(RequestTicket, Instant)>,
+    pub(super) parked: Option<WaitReason>,
+}
+
+#[derive(Debug)]
+pub(super) enum RequestKind {
+    Query,
+    Change(PendingChange),
+    /// A poll, and how long it waits.
+    Poll(RecallRequest, Duration),
+}
+
+#[derive(Debug)]
+pub(super) struct PendingChange {
+    pub client: u64,
+    pub touched: Touched,
+    pub news: Option<DraftNews>,
+    /// Set after the recalls, together with the end of the leases that it waits for.
+    pub turn: Option<(Turn, Option<Instant>)>,
+}
+
+/// What a change does to the drafts of an owner.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum DraftNews {
+    /// The owner has closed a file.
+    Saved(u64),
+    /// A draft ends, or may leave its subject.
+    Left(u64),
+}
+
+/// The drafts of other clients that a request waits for.
+#[derive(Debug, Default)]
+pub(super) struct MetDrafts {
+    subjects: Vec<DraftSubject>,
+    pub owners: Vec<u64>,
+}
+
+impl PendingRequest {
+    /// Returns `None` if the caller may send the answer that it has just read from `store`. `reply`
+    /// is that answer, unless it is a refusal.
+    ///
+    /// Queries of servers never wait: the collector must not be held up, and a server that checks a
+    /// request may be what the owner waits for.
+    pub fn query(
+        shard: ShardId,
+        store: &dyn StoreRead,
+        origin: PeerRole,
+        query: &Q,
+        reply: Option<&ShardReply>,
+    ) -> Result<Option<Self>, Fault> {
+        let subject = match origin {
+            PeerRole::Client => subject_of(query, reply),
+            PeerRole::Server => None,
+        };
+        let met = MetDrafts::find(shard, store, [subject, None], None)?;
+        Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
+    }
+
+    /// A change for `client`: the one in its request id, or the one that `ChangeFor` names.
+    pub fn change(
+        shard: ShardId,
+        store: &dyn StoreRead,
+        client: u64,
+        change: &C,
+    ) -> Result<Self, Fault> {
+        let mut touched = Touched::by(change);
+        let mut news = None;
+        if let C::SaveDraft(_) | C::Commit(CommitContent { draft: Some(_), .. }) = change {
+            news = Some(DraftNews::Saved(client));
+        } else if let C::RenewDraft(_) | C::EndDraft(_) = change {
+            news = Some(DraftNews::Left(client));
+        } else if let C::DestroyTransient(expired) = change
+            && let Some(terms) = draft_terms(shard, store, expired.file)?
+        {
+            news = Some(DraftNews::Left(terms.owner));
+            if terms.replaces.is_none() {
+                touched = Touched::One(terms.place.dir); // the draft may get its name
+            }
+        }
+        let met = MetDrafts::find(shard, store, subjects_of(change), Some(client))?;
+        let pending = PendingChange {
+            client,
+            touched,
+            news,
+            turn: None,
+        };
+        Ok(Self::new(RequestKind::Change(pending), met))
+    }
+
+    /// An `AwaitRecall` whose sender waits for `timeout`. The poll ends well before that.
+    pub fn poll(request: RecallRequest, timeout: Duration) -> Self {
+        let patience = Duration::from_millis(RECALL_POLL_MS).min(timeout / 4 * 3);
+        Self::new(RequestKind::Poll(request, patience), MetDrafts::default())
+    }
+
+    const fn new(kind: RequestKind, met: MetDrafts) -> Self {
+        Self {
+            kind,
+            met,
+            arrival: None,
+            parked: None,
+        }
+    }
+}
+
+impl MetDrafts {
+    fn find(
+        shard: ShardId,
+        store: &dyn StoreRead,
+        subjects: [Option<DraftSubject>; 2],
+        client: Option<u64>,
+    ) -> Result<Self, Fault> {
+        let mut met = Self::default();
+        for subject in subjects.into_iter().flatten() {
+            let mut owners = draft_owners(shard, store, &subject)?;
+            owners.retain(|owner| Some(*owner) != client);
+            if !owners.is_empty() {
+                met.owners.append(&mut owners);
+                met.subjects.push(subject);
+            }
+        }
+        met.owners.sort_unstable();
+        met.owners.dedup();
+        Ok(met)
+    }
+
+    /// Forgets the owners whose drafts have ended. Owners of later drafts do not count.
+    pub fn forget_ended(&mut self, shard: ShardId, store: &dyn StoreRead) -> Result<(), Fault> {
+        if self.owners.is_empty() {
+            return Ok(());
+        }
+        let mut current = Vec::new();
+        for subject in &self.subjects {
+            current.append(&mut draft_owners(shard, store, subject)?);
+        }
+        current.sort_unstable();
+        self.owners
+            .retain(|owner| current.binary_search(owner).is_ok());
+        Ok(())
+    }
+}
+
+fn named(dir: InodeId, name: &Name) -> Option<DraftSubject> {
+    Some(DraftSubject::Name(dir, name.clone()))
+}
+
+/// The attributes of a directory do not wait for the drafts in it.
+fn file(inode: InodeId) -> Option<DraftSubject> {
+    (!inode.is_directory()).then_some(DraftSubject::File(inode))
+}
+
+/// The last name that a walk has looked up. All earlier ones are directories.
+fn walked_to(dir: InodeId, names: &[Name], reply: Option<&ShardReply>) -> Option<DraftSubject> {
+    let Some(ShardReply::Walked { dentries, refusal }) = reply else {
+        return named(dir, names.first()?);
+    };
+    let entered = match refusal {
+        Some(_) => dentries.as_slice(),
+        None => dentries.split_last()?.1,
+    };
+    let dir = entered.last().map_or(dir, |dentry| dentry.inode);
+    named(dir, names.get(entered.len())?)
+}
+
+/// What a draft could change in the answer to a query.
+fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
+    match query {
+        Q::Lookup { dir, name } => named(*dir, name),
+        Q::Walk { dir, names } => walked_to(*dir, names, reply),
+        Q::List { dir, .. } | Q::Snapshots { dir, .. } => Some(DraftSubject::Directory(*dir)),
+        Q::Stat { inode }
+        | Q::GetXattr { inode, .. }
+        | Q::ListXattrs { inode }
+        | Q::Extents {
+            file: inode,
+            version: None,
+            ..
+        } => file(*inode),
+        Q::Extents {
+            version: Some(_), ..
+        }
+        | Q::ReadLink { .. }
+        | Q::Directory { .. }
+        | Q::DirectoryAtLevel { .. }
+        | Q::TestLock { .. }
+        | Q::Tree { .. }
+        | Q::Usage
+        | Q::VisitTransients { .. }
+        | Q::VisitDirectories { .. }
+        | Q::VisitFiles { .. }
+        | Q::VisitGarbage { .. }
+        | Q::FilesOnService { .. }
+        | Q::Audit { .. }
+        | Q::AuditTrees { .. } => None,
+    }
+}
+
+/// What a draft could change in the outcome of a change. An owner never waits to end a draft.
+fn subjects_of(change: &C) -> [Option<DraftSubject>; 2] {
+    let one = match change {
+        C::Rename(c) => return [named(c.dir, &c.source), named(c.dir, &c.target)],
+        C::AddName(c) => return [named(c.dir, &c.source), named(c.dir, &c.name)],
+        C::Unlink(c) => named(c.dir, &c.name),
+        C::CreateFile(c) => named(c.dir, &c.name),
+        C::Symlink(c) => named(c.dir, &c.name),
+        C::ReserveName(c) => named(c.dir, &c.name),
+        C::LockDentry(c) => named(c.dir, &c.name),
+        C::LinkDirectory(c) => named(c.parent, &c.name),
+        C::Undelete(c) => named(c.dir, &c.name),
+        C::Publish(c) => match &c.target {
+            PublishTarget::Name { dir, name, .. } | PublishTarget::Version { dir, name, .. } => {
+                named(*dir, name)
+            }
+        },
+        C::SaveDraft(c) => match c.terms.replaces {
+            None => named(c.terms.place.dir, &c.terms.place.name),
+            // Otherwise an older draft could be shown after this one.
+            Some(replaced) => file(replaced),
+        },
+        C::DetachDirectory(c) => Some(DraftSubject::Directory(c.dir)),
+        C::SetAttributes(c) => file(c.inode),
+        C::SetXattr(c) => file(c.inode),
+        C::RemoveXattr(c) => file(c.inode),
+        C::Commit(c) => file(c.file).filter(|_| c.draft.is_none()),
+        C::SetLocks(c) => file(c.file).filter(|_| !c.locks.is_empty()),
+        C::RenewDraft(_)
+        | C::EndDraft(_)
+        | C::CreateTransient(_)
+        | C::CreateWithExtent(_)
+        | C::Reserve(_)
+        | C::AddInline(_)
+        | C::AddHole(_)
+        | C::AddExtent(_)
+        | C::ShareExtents(_)
+        | C::ReplaceBlocks(_)
+        | C::CertifyExtent(_)
+        | C::KeepAlive(_)
+        | C::Scrap(_)
+        | C::SetPolicy(_)
+        | C::ClearPolicy(_)
+        | C::DestroyTransient(_)
+        | C::CollectSnapshot(_)
+        | C::BeginCollect(_)
+        | C::ScrapForeign(_)
+        | C::RemoveDirectory(_)
+        | C::GarbageErased(_)
+        | C::CreateDirectory(_)
+        | C::AbandonDirectory(_)
+        | C::ReleaseDentry(_)
+        | C::SettleDirectory(_)
+        | C::ReviveDirectory(_)
+        | C::LockVersion(_)
+        | C::RestoreDentry(_)
+        | C::Repair(_)
+        | C::ReportTrees(_)
+        | C::SettleTrees(_)
+        | C::WatchFiles(_)
+        | C::SettleAbandoned(_)
+        | C::AdvanceTime(_)
+        | C::BeginHeal(_)
+        | C::FinishHeal(_)
+        | C::AddReference(_)
+        | C::DropReference(_)
+        | C::ReportReferences(_)
+        | C::AssignToHdd(_)
+        | C::SettleReferences(_) => None,
+    };
+    [one, None]
+}

@@ -1,0 +1,273 @@
+//! Recalls and leases, with the state of a real shard.
+
+use eggs_proto::hello::PeerRole;
+use eggs_proto::shard::{
+    ContentChange, DestroyTransient, DraftAccess, DraftFate, EndDraft, NewContent, ShardChange,
+    ShardQuery, UnlinkFile,
+};
+use eggs_proto::{DRAFT_MS, InodeId, RECALL_POLL_MS};
+
+use super::LeaderStep::{Recall, Serve, Wait};
+use super::recalls::OWNERS_MAX;
+use super::*;
+use crate::testing::{Bench, ROOT, commit, name, place, terms};
+
+/// The owner in [`terms`].
+const OWNER: u64 = 5;
+const OTHER: u64 = 6;
+const MS: Duration = Duration::from_millis(1);
+
+/// A shard with a draft of the new name `f`.
+struct DraftBench {
+    bench: Bench,
+    leader: ShardLeader,
+    draft: NewContent,
+    now: Instant,
+}
+
+impl DraftBench {
+    fn new() -> Self {
+        let mut bench = Bench::new();
+        let draft = bench.inline_content(b"new");
+        bench.save(&draft, terms(place("f"), None)).unwrap();
+        Self {
+            bench,
+            leader: ShardLeader::new(ROOT.shard(), 1000),
+            draft,
+            now: Instant::now(),
+        }
+    }
+
+    fn query_as(&self, origin: PeerRole, query: &ShardQuery) -> Option<PendingRequest> {
+        let (store, reply) = (&self.bench.store, self.bench.query(query).ok());
+        PendingRequest::query(ROOT.shard(), store, origin, query, reply.as_ref()).unwrap()
+    }
+
+    /// A lookup of `f` that has arrived, and its first step.
+    fn lookup(&mut self) -> (PendingRequest, LeaderStep) {
+        let mut pending = self.query_as(PeerRole::Client, &lookup("f")).unwrap();
+        let step = self.step(&mut pending);
+        (pending, step)
+    }
+
+    fn change(&mut self, client: u64, change: &ShardChange) -> (PendingRequest, LeaderStep) {
+        let pending = PendingRequest::change(ROOT.shard(), &self.bench.store, client, change);
+        let mut pending = pending.unwrap();
+        let step = self.step(&mut pending);
+        (pending, step)
+    }
+
+    /// Runs a change of the owner, which never waits.
+    fn change_as_owner(&mut self, change: impl Into<ShardChange>) {
+        let change = change.into();
+        let (pending, step) = self.change(OWNER, &change);
+        assert_eq!(step, Serve);
+        self.bench.change(change).unwrap();
+        self.leader.finish(self.now, pending, Fate::Applied);
+    }
+
+    fn poll(&mut self, answered: Option<RecallId>) -> (PendingRequest, LeaderStep) {
+        let owner = OWNER;
+        let mut pending = PendingRequest::poll(RecallRequest { owner, answered }, RECALL);
+        let step = self.step(&mut pending);
+        (pending, step)
+    }
+
+    /// Polls, and expects a recall.
+    fn recalled(&mut self, answered: Option<RecallId>) -> Option<RecallId> {
+        match self.poll(answered).1 {
+            Recall(recall @ Some(_)) => recall,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn step(&mut self, pending: &mut PendingRequest) -> LeaderStep {
+        let store = &self.bench.store;
+        self.leader.step(self.now, store, pending).unwrap()
+    }
+
+    fn is_woken(&mut self, step: LeaderStep) -> bool {
+        matches!(step, Wait(ticket, _) if self.leader.take_woken().contains(&ticket))
+    }
+
+    fn is_granted(&mut self, client: u64) -> bool {
+        let (epoch, until) = ((1, 0), self.now + LEASE_MAX);
+        let (dir, known) = (ROOT, 0);
+        let (reign, wanted) = (Reign { epoch, until }, LeaseRequest { client, dir, known });
+        let granted = (self.leader).grant(self.now, &self.bench.store, reign, &wanted);
+        granted.unwrap().is_some()
+    }
+
+    fn end(&self) -> EndDraft {
+        EndDraft {
+            file: self.draft.file,
+            cookie: self.draft.cookie,
+            fate: DraftFate::Show,
+            new_name: Some(place("f")),
+        }
+    }
+}
+
+fn lookup(text: &str) -> ShardQuery {
+    let (dir, name) = (ROOT, name(text));
+    ShardQuery::Lookup { dir, name }
+}
+
+#[test]
+fn only_queries_of_clients_that_depend_on_a_draft_wait() {
+    let mut b = DraftBench::new();
+    let (dir, old) = (b.bench.create_directory("d", 9), b.bench.create_file("old"));
+    let (next, below) = (b.bench.inline_content(b"1"), b.bench.inline_content(b"2"));
+    b.bench.save(&next, terms(place("old"), Some(old))).unwrap();
+    let name = name("g");
+    let entry = eggs_proto::cdc::EntryName { dir, name };
+    b.bench.save(&below, terms(entry, None)).unwrap();
+    let walk = |path: &str| ShardQuery::Walk {
+        dir: ROOT,
+        names: path.split('/').map(crate::testing::name).collect(),
+    };
+    let extents = |version: Option<InodeId>| ShardQuery::Extents {
+        file: old,
+        offset: 0,
+        limit: 1,
+        cookie: None,
+        version,
+    };
+    let (after, limit) = (None, 1);
+    for (query, waits) in [
+        (lookup("f"), true),
+        (lookup("old"), true),
+        (lookup("g"), false),
+        (walk("f"), true),
+        (walk("old"), true),
+        (walk("d/g"), true),
+        (walk("d/f"), false),
+        (walk("d"), false),
+        (ShardQuery::List { dir, after, limit }, true),
+        (ShardQuery::Stat { inode: old }, true),
+        (ShardQuery::Stat { inode: dir }, false),
+        (extents(None), true),
+        (extents(Some(old)), false),
+    ] {
+        let pending = b.query_as(PeerRole::Client, &query);
+        assert_eq!(pending.is_some(), waits, "{query:?}");
+        assert!(b.query_as(PeerRole::Server, &query).is_none());
+    }
+}
+
+#[test]
+fn a_change_waits_for_the_drafts_of_other_clients_only() {
+    let mut b = DraftBench::new();
+    let (dir, name, expected) = (ROOT, name("f"), None);
+    let unlink = ShardChange::from(UnlinkFile {
+        dir,
+        name,
+        expected,
+    });
+    assert_eq!(b.change(OWNER, &unlink).1, Serve);
+    assert!(matches!(b.change(OTHER, &unlink).1, Wait(..)));
+}
+
+#[test]
+fn a_request_waits_for_the_answer_to_a_recall_that_came_after_it() {
+    let mut b = DraftBench::new();
+    let (mut early, waits) = b.lookup();
+    let first = b.recalled(None); // the owner begins to poll only now
+    let (mut late, _) = b.lookup();
+    b.leader.take_woken();
+    let second = b.recalled(first);
+    assert!(b.is_woken(waits));
+    assert_eq!(b.step(&mut early), Serve);
+    assert!(matches!(b.step(&mut late), Wait(..)));
+    assert!(matches!(b.poll(second).1, Wait(..)));
+    assert_eq!(b.step(&mut late), Serve);
+}
+
+#[test]
+fn a_poll_ends_with_a_recall_or_after_its_time() {
+    let mut b = DraftBench::new();
+    let (mut poll, _) = b.poll(None);
+    b.now += Duration::from_millis(RECALL_POLL_MS);
+    assert_eq!(b.step(&mut poll), Recall(None));
+    let (mut poll, waits) = b.poll(None);
+    let _reader = b.lookup();
+    assert!(b.is_woken(waits));
+    assert!(matches!(b.step(&mut poll), Recall(Some(_))));
+}
+
+#[test]
+fn a_recall_of_another_leader_is_no_answer() {
+    let mut b = DraftBench::new();
+    let (mut reader, _) = b.lookup();
+    for foreign in [1, 1 << 40, u64::MAX] {
+        b.recalled(Some(RecallId(foreign)));
+        assert!(matches!(b.step(&mut reader), Wait(..)));
+    }
+}
+
+#[test]
+fn the_end_of_a_draft_wakes_its_readers() {
+    let mut b = DraftBench::new();
+    let (mut reader, waits) = b.lookup();
+    b.change_as_owner(b.end());
+    assert!(b.is_woken(waits));
+    assert_eq!(b.step(&mut reader), Serve);
+}
+
+#[test]
+fn a_silent_owner_costs_nothing_until_it_polls_or_saves() {
+    let mut b = DraftBench::new();
+    let silent_at = b.now + RECALL;
+    let (impatient, _) = b.lookup();
+    b.now += RECALL / 2;
+    b.leader.finish(b.now, impatient, Fate::Dropped);
+    let (mut again, step) = b.lookup();
+    assert!(matches!(step, Wait(_, until) if until == silent_at));
+    b.now = silent_at;
+    assert_eq!(b.step(&mut again), Serve);
+    assert_eq!(b.lookup().1, Serve);
+    b.recalled(None);
+    assert!(matches!(b.lookup().1, Wait(..)));
+    b.now += RECALL;
+    assert_eq!(b.lookup().1, Serve);
+    let mut save = commit(b.draft.file, ContentChange::Append(b"more".to_vec()));
+    save.draft = Some(DraftAccess {
+        cookie: b.draft.cookie,
+        at_deadline: DraftFate::Show,
+    });
+    b.change_as_owner(save);
+    assert!(matches!(b.lookup().1, Wait(..)));
+}
+
+#[test]
+fn a_draft_prevents_the_leases_of_other_clients() {
+    let mut b = DraftBench::new();
+    assert!(!b.is_granted(OTHER));
+    assert!(b.is_granted(OWNER));
+    b.change_as_owner(b.end());
+    assert!(b.is_granted(OTHER));
+}
+
+#[test]
+fn the_deadline_of_a_draft_waits_for_the_lease_of_its_owner() {
+    let mut b = DraftBench::new();
+    b.bench.wait_ms(DRAFT_MS);
+    assert!(b.is_granted(OWNER));
+    let file = b.draft.file;
+    let (mut collector, _) = b.change(OTHER, &DestroyTransient { file }.into());
+    b.now += LEASE_MAX - MS;
+    assert!(matches!(b.step(&mut collector), Wait(..)));
+    b.now += MS;
+    assert_eq!(b.step(&mut collector), Serve);
+}
+
+#[test]
+fn the_table_of_owners_has_a_limit_and_empties_itself() {
+    let (mut table, now, ticket) = (RecallTable::default(), Instant::now(), RequestTicket(1));
+    for owner in 0..OWNERS_MAX as u64 {
+        assert!(table.recall(now, owner, ticket).is_some());
+    }
+    assert_eq!(table.recall(now, u64::MAX, ticket), None);
+    let later = now + Duration::from_millis(2 * DRAFT_MS);
+    assert!(table.recall(later, u64::MAX, ticket).is_some());
+}

@@ -1,0 +1,77 @@
+//! The directories whose totals include a file. A change of its size has to reach them.
+
+use eggs_proto::InodeId;
+use serde::{Deserialize, Serialize};
+
+use super::{FileLifecycle, FileRecord};
+
+/// The directories that count a file. Nearly all files have exactly one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileHolders {
+    /// Directories of this shard, in the order of their numbers.
+    pub(crate) local: Vec<LocalHolder>,
+    /// Directories of other shards that have asked for reports, the latest one last. Some may no
+    /// longer have the file.
+    pub(crate) watchers: Vec<InodeId>,
+}
+
+/// A directory of the same shard in which a dentry or an owned snapshot refers to the file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LocalHolder {
+    pub(crate) dir: InodeId,
+    /// The number of dentries.
+    pub(crate) current: u32,
+    /// The number of owned snapshots.
+    pub(crate) old: u32,
+}
+
+impl LocalHolder {
+    /// Returns true if a dentry or owned snapshot of the directory refers to the file.
+    pub(crate) const fn stands(&self) -> bool {
+        self.current > 0 || self.old > 0
+    }
+}
+
+impl FileHolders {
+    /// The names of the file in a directory of this shard.
+    pub(crate) fn of(&self, dir: InodeId) -> LocalHolder {
+        let known = self.local.iter().find(|holder| holder.dir == dir);
+        known.copied().unwrap_or(LocalHolder {
+            dir,
+            current: 0,
+            old: 0,
+        })
+    }
+
+    /// Sets the names of the file in a directory of this shard.
+    pub(crate) fn set(&mut self, holder: LocalHolder) {
+        self.local.retain(|known| known.dir != holder.dir);
+        if holder.stands() {
+            let at = self.local.partition_point(|known| known.dir < holder.dir);
+            self.local.insert(at, holder);
+        }
+    }
+}
+
+impl FileRecord {
+    /// Returns true if all that owns the file are old versions on this shard.
+    pub(crate) fn is_removed(&self) -> bool {
+        let is_here = matches!(self.lifecycle, FileLifecycle::Linked { owners: 1.., .. });
+        is_here && self.holders.local.iter().all(|holder| holder.current == 0)
+    }
+
+    /// The directory whose quotas limit the growth of the file: one with a current name of it.
+    ///
+    /// The shard learns of a directory on another shard about a second after the file has moved
+    /// there. It cannot tell a name there from an old version.
+    pub(crate) fn charged_directory(&self) -> Option<InodeId> {
+        let named = self.holders.local.iter().find(|holder| holder.current > 0);
+        let is_away = match self.lifecycle {
+            FileLifecycle::Linked { owners, .. } => owners == 0,
+            FileLifecycle::CrossLinked { away, names, .. } => away > 0 && names > 0,
+            FileLifecycle::Transient(_) => false,
+        };
+        let watcher = self.holders.watchers.last().filter(|_| is_away);
+        named.map(|holder| holder.dir).or(watcher.copied())
+    }
+}

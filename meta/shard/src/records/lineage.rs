@@ -1,0 +1,41 @@
+//! How a file is related to its old versions (ADR 67).
+//!
+//! Replaced content moves to an inode of its own, whose number is that of its version. The version
+//! of the first content is the number of the file, so that content gets a fresh inode.
+
+use eggs_proto::{ContentStamp, InodeId, Time};
+use serde::{Deserialize, Serialize};
+
+use super::FileRecord;
+
+/// The relations of a file to earlier and later content.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileLineage {
+    /// The current version; `None` for the first content.
+    pub(crate) version: Option<InodeId>,
+    /// The inode that got the first content.
+    pub(crate) first: Option<InodeId>,
+    /// The file that had the first content of this inode before.
+    pub(crate) origin: Option<InodeId>,
+    /// When the file left its last old version.
+    pub(crate) kept: Option<Time>,
+    /// Space of the blocks that the next version of `origin` has too, in bytes.
+    pub(crate) shared_bytes: u64,
+}
+
+impl FileRecord {
+    /// Identifies the bytes of the file.
+    pub(crate) fn stamp(&self, id: InodeId) -> ContentStamp {
+        let version = self.lineage.and_then(|lineage| lineage.version);
+        ContentStamp {
+            version: version.unwrap_or(id),
+            size: self.size(),
+        }
+    }
+
+    /// The part of [`Self::physical_bytes`] that a later version counts already.
+    pub(crate) fn shared_bytes(&self) -> u64 {
+        let shared = self.lineage.map_or(0, |lineage| lineage.shared_bytes);
+        shared.min(self.physical_bytes())
+    }
+}

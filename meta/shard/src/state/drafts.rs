@@ -1,0 +1,285 @@
+//! Drafts: transient files that are never destroyed, but shown or set aside (ADR 67).
+//!
+//! **Invariant:** all extents of a draft are certified.
+//!
+//! **Invariant:** the directory of a new file's draft is on this shard and part of the tree.
+
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{CommittedFile, DraftFate, DraftTerms, Replace, SnapshotKey};
+use eggs_proto::{
+    Cookie, DRAFT_MS, DRAFTS_MAX, InodeId, InodeKind, InvalidArgument, Refusal, TRANSIENT_MS,
+};
+
+use super::{
+    ArrivingContent, NameOccupant, OldContent, OpenDirectory, Replacement, ShardState, StateReader,
+};
+use crate::ops::create_transient::shorten;
+use crate::records::{
+    CacheOwner, CachedAttributes, DirectoryStatus, FileLifecycle, FileRecord, InodeRecord,
+    ReservedName, SnapshotRecord, TransientState,
+};
+use crate::result::OpResult;
+
+impl StateReader<'_> {
+    /// A draft with this cookie, also after its deadline.
+    pub(crate) fn draft(self, id: InodeId, cookie: Cookie) -> OpResult<(FileRecord, DraftTerms)> {
+        let file = self.file(id)?;
+        if file.lifecycle.is_linked() {
+            return Err(Refusal::NotTransient.into());
+        }
+        if file.cookie().ok_or(Refusal::NotFound)? != cookie {
+            return Err(Refusal::BadCookie.into());
+        }
+        let terms = file.draft().ok_or(Refusal::NotTransient)?.clone();
+        Ok((file, terms))
+    }
+
+    /// Refuses a place or replaced file that a draft cannot have.
+    pub(crate) fn check_terms(self, draft: InodeId, terms: &DraftTerms) -> OpResult<()> {
+        if !terms.place.dir.is_directory() {
+            return Err(Refusal::NotDirectory.into());
+        }
+        match terms.replaces {
+            None => self.directory(terms.place.dir)?.accepts_entries()?,
+            Some(file) => drop(self.linked_file(file)?),
+        }
+        for subject in terms.replaces.into_iter().chain([terms.place.dir]) {
+            let drafts = self.drafts(subject)?;
+            if drafts.iter().filter(|other| other.draft != draft).count() >= DRAFTS_MAX {
+                return Err(InvalidArgument::List.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// A regular file that a name or an old version owns.
+    pub(crate) fn linked_file(self, id: InodeId) -> OpResult<FileRecord> {
+        let file = self.file(id)?;
+        if id.kind() != InodeKind::File {
+            return Err(InvalidArgument::Kind.into());
+        }
+        if !file.lifecycle.is_linked() {
+            return Err(Refusal::NotFound.into());
+        }
+        Ok(file)
+    }
+
+    /// Returns true unless a directory of this shard is removed.
+    pub(super) fn keeps_versions(self, dir: InodeId) -> OpResult<bool> {
+        if dir.shard() != self.shard {
+            return Ok(true);
+        }
+        Ok(match self.inode(dir)? {
+            Some(InodeRecord::Directory(record)) => match record.status {
+                DirectoryStatus::Attached | DirectoryStatus::Detaching(_) => true,
+                DirectoryStatus::Removed(_) => false,
+            },
+            Some(InodeRecord::File(_)) | None => false,
+        })
+    }
+}
+
+impl ShardState<'_> {
+    /// Sets the terms and the deadline of a draft. Frees a reserved name that it no longer needs.
+    /// The caller then writes the file.
+    pub(crate) fn renew_draft(
+        &mut self,
+        id: InodeId,
+        file: &mut FileRecord,
+        terms: DraftTerms,
+    ) -> OpResult<()> {
+        let FileLifecycle::Transient(transient) = &mut file.lifecycle else {
+            return Err(Refusal::NotTransient.into());
+        };
+        let is_needed = |ReservedName { dir, name }: &ReservedName| {
+            terms.replaces.is_none() && (*dir, name) == (terms.place.dir, &terms.place.name)
+        };
+        if !transient.reserves.as_ref().is_some_and(is_needed) {
+            self.free_reserved(id, transient)?;
+        }
+        transient.deadline = self.now.plus_ms(DRAFT_MS);
+        transient.draft = Some(Box::new(terms));
+        Ok(())
+    }
+
+    /// Why a draft cannot be shown, if so. The error is a reason that passes.
+    pub(crate) fn obstacle(&self, id: InodeId, terms: &DraftTerms) -> OpResult<Option<Refusal>> {
+        let Some(replaced) = terms.replaces else {
+            let EntryName { dir, name } = &terms.place;
+            let dir = OpenDirectory::open_attached(self, *dir)?;
+            // A reservation keeps out only the requests that need a free name.
+            let is_taken = matches!(dir.occupant(self, name)?, Some(NameOccupant::Inode(_)));
+            return Ok(is_taken.then_some(Refusal::Exists));
+        };
+        let read = self.read();
+        let file = match read.inode(replaced)? {
+            Some(InodeRecord::File(file)) if file.lifecycle.is_linked() => file,
+            Some(InodeRecord::File(_) | InodeRecord::Directory(_)) | None => {
+                return Ok(Some(Refusal::NotFound));
+            }
+        };
+        let can_move = read.can_move(replaced, &file)? && read.can_move(id, &read.file(id)?)?;
+        Ok((!can_move).then_some(Refusal::Unsupported))
+    }
+
+    /// Shows a draft or sets it aside.
+    pub(crate) fn end_draft(
+        &mut self,
+        (id, mut file): (InodeId, FileRecord),
+        terms: &DraftTerms,
+        fate: DraftFate,
+    ) -> OpResult<CommittedFile> {
+        if let FileLifecycle::Transient(transient) = &mut file.lifecycle {
+            self.free_reserved(id, transient)?;
+        }
+        match (fate, terms.replaces) {
+            (DraftFate::SetAside, _) => self.set_draft_aside(id, file, &terms.place),
+            (DraftFate::Show, None) => self.name_draft(id, file, &terms.place),
+            (DraftFate::Show, Some(replaced)) => {
+                let replacement = Replacement {
+                    content: ArrivingContent {
+                        from: id,
+                        content: file.content,
+                    },
+                    place: &terms.place,
+                    old: OldContent::Kept,
+                };
+                let before = self.read().linked_file(replaced)?;
+                let mut after = before.clone();
+                after.attributes.mtime = file.attributes.mtime;
+                after.attributes.ctime = self.now.into();
+                self.replace_content(replaced, (&before, after), replacement)
+            }
+        }
+    }
+
+    fn name_draft(
+        &mut self,
+        id: InodeId,
+        mut file: FileRecord,
+        EntryName { dir, name }: &EntryName,
+    ) -> OpResult<CommittedFile> {
+        let mut dir = OpenDirectory::open_attached(self, *dir)?;
+        dir.replace_existing(self, name, Replace::Files)?; // at most a reservation
+        file.lifecycle = FileLifecycle::NAMED;
+        file.cache_owner = Some(dir.cache_owner(name));
+        let cached = CachedAttributes::of(&file);
+        self.put_file(id, file)?;
+        dir.enter_with_cached(self, name, id, Some(cached))?;
+        dir.close(self)?;
+        Ok(CommittedFile {
+            attributes: cached.attributes(id),
+            away: None,
+        })
+    }
+
+    fn set_draft_aside(
+        &mut self,
+        id: InodeId,
+        mut file: FileRecord,
+        place: &EntryName,
+    ) -> OpResult<CommittedFile> {
+        let attributes = file.shown(id);
+        if file.size() == 0 || !self.read().keeps_versions(place.dir)? {
+            file.expire(self.now, shorten(place.name.to_string()));
+            self.put_file(id, file)?;
+            return Ok(CommittedFile {
+                attributes,
+                away: None,
+            });
+        }
+        let away = self.keep_version((id, file), place, None)?;
+        Ok(CommittedFile { attributes, away })
+    }
+
+    /// Writes a file as an old version of a name. If the name refers to `successor`, the old
+    /// version gets the time since which it does.
+    ///
+    /// Returns the file if the name is on another shard. The file is an abandoned draft then.
+    pub(super) fn keep_version(
+        &mut self,
+        (id, mut file): (InodeId, FileRecord),
+        place: &EntryName,
+        successor: Option<InodeId>,
+    ) -> OpResult<Option<InodeId>> {
+        if place.dir.shard() != self.shard {
+            file.lifecycle = self.abandoned(place);
+            self.put_file(id, file)?;
+            return Ok(Some(id));
+        }
+        let mut dir = OpenDirectory::open(self, place.dir)?;
+        let owner @ CacheOwner { hash, .. } = dir.cache_owner(&place.name);
+        file.lifecycle = FileLifecycle::NAMED;
+        file.cache_owner = Some(owner);
+        self.put_file(id, file)?;
+        let mut key = SnapshotKey {
+            hash,
+            name: place.name.clone(),
+            created: self.now,
+        };
+        if let Some(mut dentry) = dir.get(self, &place.name)?
+            && successor.is_some()
+            && dentry.inode() == successor
+        {
+            dentry.unlocked()?;
+            std::mem::swap(&mut key.created, &mut dentry.created);
+            dir.set(self, &place.name, Some(dentry))?;
+        }
+        let snapshot = SnapshotRecord {
+            inode: id,
+            removed: self.now,
+            owned: true,
+            collecting: false,
+            reference: None,
+        };
+        dir.set_snapshot(self, &key, Some(snapshot))?;
+        dir.close_untouched(self)?;
+        Ok(None)
+    }
+
+    fn abandoned(&self, place: &EntryName) -> FileLifecycle {
+        FileLifecycle::Transient(TransientState {
+            deadline: self.now.plus_ms(DRAFT_MS),
+            cookie: None,
+            note: shorten(place.name.to_string()),
+            pending_extents: 0,
+            reserves: None,
+            draft: Some(Box::new(DraftTerms {
+                owner: 0,
+                place: place.clone(),
+                replaces: None,
+                at_deadline: DraftFate::SetAside,
+            })),
+        })
+    }
+
+    /// Links an abandoned draft, for an old version on another shard. A repeat succeeds.
+    pub(crate) fn adopt_abandoned(&mut self, id: InodeId, place: &EntryName) -> OpResult<()> {
+        let mut file = self.read().file(id)?;
+        if let FileLifecycle::Linked { owners: 0, .. } = file.lifecycle {
+            return Ok(());
+        }
+        let terms = file.draft().ok_or(Refusal::NotFound)?;
+        if file.cookie().is_some() || terms.place != *place {
+            return Err(Refusal::Changed.into());
+        }
+        file.lifecycle = FileLifecycle::Linked {
+            owners: 0,
+            links: 1,
+        };
+        Ok(self.put_file(id, file)?)
+    }
+
+    /// Gives up an abandoned draft whose directory is gone. Other inodes stay as they are.
+    pub(crate) fn expire_abandoned(&mut self, id: InodeId) -> OpResult<()> {
+        let Some(InodeRecord::File(mut file)) = self.read().inode(id)? else {
+            return Ok(());
+        };
+        if let (Some(terms), None) = (file.draft(), file.cookie()) {
+            let note = shorten(terms.place.name.to_string());
+            file.expire(self.now.plus_ms(TRANSIENT_MS), note);
+            self.put_file(id, file)?;
+        }
+        Ok(())
+    }
+}

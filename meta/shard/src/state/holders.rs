@@ -1,0 +1,193 @@
+//! Passes each change of the size of a file on to the directories that count it.
+//!
+//! A directory of the same shard changes its sums in the same step. A directory of another shard
+//! *watches* the file (`WatchFiles`) and gets reports, as from a child directory.
+//!
+//! **Invariant:** the local holders of a file count exactly the dentries and owned snapshots of
+//! this shard that refer to it.
+//!
+//! **Invariant:** a watcher is dropped only after it has refused a report, and only if it has not
+//! asked again since the leader read that report.
+
+use std::borrow::Cow;
+
+use eggs_machine::Fault;
+use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
+use eggs_proto::{InodeId, InodeKind, Time};
+
+use super::trees::{added, times};
+use super::{NameCounts, ShardState, TreeDirty, bytes_of};
+use crate::keys;
+use crate::records::{FileHolders, FileRecord, InodeRecord, LocalHolder};
+
+/// The record to write over `old`: `new` with the holders that are stored.
+pub(super) fn with_stored_holders<'a>(
+    old: Option<&InodeRecord>,
+    new: &'a InodeRecord,
+) -> Cow<'a, InodeRecord> {
+    let none = FileHolders::default();
+    let stored = match old {
+        Some(InodeRecord::File(old)) => &old.holders,
+        Some(InodeRecord::Directory(_)) | None => &none,
+    };
+    match new {
+        InodeRecord::File(file) if file.holders != *stored => {
+            Cow::Owned(InodeRecord::File(FileRecord {
+                holders: stored.clone(),
+                ..file.clone()
+            }))
+        }
+        InodeRecord::File(_) | InodeRecord::Directory(_) => Cow::Borrowed(new),
+    }
+}
+
+/// What a file reports to its watchers.
+pub(crate) fn totals_of_file(record: &InodeRecord) -> TreeTotals {
+    TreeTotals {
+        current: bytes_of(record),
+        old: TreeSums::default(),
+    }
+}
+
+impl LocalHolder {
+    /// What the directory counts for a file with these bytes.
+    pub(super) fn adds(&self, bytes: TreeSums) -> TreeTotals {
+        let none = TreeSums::default();
+        TreeTotals {
+            current: times(none, bytes, self.current.into()),
+            old: times(none, bytes, self.old.into()),
+        }
+    }
+}
+
+impl ShardState<'_> {
+    /// Updates the totals of all holders after an inode was written.
+    pub(super) fn update_holders(
+        &mut self,
+        id: InodeId,
+        old: Option<&InodeRecord>,
+        new: &InodeRecord,
+    ) -> Result<(), Fault> {
+        let Some(old @ InodeRecord::File(FileRecord { holders, .. })) = old else {
+            return Ok(());
+        };
+        let growth = bytes_of(new).minus(bytes_of(old));
+        if growth == TreeSums::default() {
+            return Ok(());
+        }
+        for holder in &holders.local {
+            let before = self.read().tree(holder.dir)?;
+            let mut tree = before;
+            tree.direct = tree.direct.plus(holder.adds(growth));
+            self.put_tree(holder.dir, (before, tree))?;
+            self.recount_growth((holder.dir, id), holder.adds(growth));
+        }
+        if !holders.watchers.is_empty() {
+            self.mark_tree(id);
+        }
+        Ok(())
+    }
+
+    /// Changes the holders of a file of this shard, if it exists. Returns the bytes of the file.
+    ///
+    /// No counter, index or dentry depends on the holders.
+    pub(crate) fn change_holders(
+        &mut self,
+        id: InodeId,
+        change: impl FnOnce(&mut FileHolders),
+    ) -> Result<TreeSums, Fault> {
+        let Some(mut record) = self.read().inode(id)? else {
+            return Ok(TreeSums::default());
+        };
+        if let InodeRecord::File(file) = &mut record {
+            change(&mut file.holders);
+            self.put(keys::INODES, &keys::inode(id), &record);
+        }
+        Ok(bytes_of(&record))
+    }
+
+    /// Counts new and removed names of a file of this shard. Returns the bytes of the file.
+    pub(super) fn count_in_holder(
+        &mut self,
+        (dir, file): (InodeId, InodeId),
+        change: NameCounts,
+    ) -> Result<TreeSums, Fault> {
+        let mut stands = false;
+        let bytes = self.change_holders(file, |holders| {
+            let mut holder = holders.of(dir);
+            holder.current = added(holder.current, change.current);
+            holder.old = added(holder.old, change.old);
+            stands = holder.stands();
+            holders.set(holder);
+        })?;
+        // A recount that was given up leaves its records behind.
+        if !stands && !self.recounts(dir) && self.read().tree_child(dir, file)?.is_some() {
+            let key = keys::tree_child(dir, file);
+            self.store.delete(keys::TREE_CHILDREN, &key);
+        }
+        Ok(bytes)
+    }
+
+    /// Lets a directory of another shard watch a file, and returns the first report.
+    pub(crate) fn watch_file(&mut self, dir: InodeId, file: InodeId) -> Result<TreeReport, Fault> {
+        let mut prunes = false;
+        let current = self.change_holders(file, |FileHolders { watchers, .. }| {
+            let before = watchers.len();
+            watchers.retain(|known| *known != dir);
+            watchers.push(dir);
+            // Only a report shows which directories the file has left. Reporting whenever the list
+            // has doubled keeps it short, even for a file that moves often and never changes.
+            prunes = before > 0 && before < watchers.len() && watchers.len().is_power_of_two();
+        })?;
+        // A new version makes an earlier refusal of this directory void.
+        if prunes || self.read().dirty_since(file)?.is_some() {
+            self.mark_tree(file);
+        }
+        Ok(TreeReport {
+            parent: dir,
+            child: file,
+            version: self.now,
+            totals: TreeTotals {
+                current,
+                old: TreeSums::default(),
+            },
+        })
+    }
+
+    /// Drops a watcher that has refused a report, unless the file has a later version.
+    pub(crate) fn drop_watcher(&mut self, left: FileWatch) -> Result<(), Fault> {
+        if self.read().dirty_since(left.file)? == Some(left.version) {
+            self.change_holders(left.file, |holders| {
+                holders.watchers.retain(|dir| *dir != left.dir);
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Makes the leader ask the shard of a file for reports.
+    pub(super) fn want_file(&mut self, dir: InodeId, child: InodeId) {
+        if has_reports(child) {
+            let key = keys::tree_child(dir, child);
+            self.put(keys::TREE_WANTED, &key, &TreeDirty(self.now));
+        }
+    }
+
+    /// Accepts the first report of a watched file. If the file has left the directory and come back
+    /// since `wanted`, its shard may have dropped the watcher. Then the leader has to ask again.
+    pub(crate) fn take_watch(&mut self, wanted: Time, report: &TreeReport) -> Result<(), Fault> {
+        let key = keys::tree_child(report.parent, report.child);
+        if self.read().get(keys::TREE_WANTED, &key)? == Some(TreeDirty(wanted)) {
+            self.store.delete(keys::TREE_WANTED, &key);
+        }
+        self.take_report(report).map(drop)
+    }
+}
+
+/// Returns true if a directory has to watch this inode of another shard. A directory reports by
+/// itself, and the target of a symlink counts as metadata.
+pub(crate) fn has_reports(inode: InodeId) -> bool {
+    inode.kind() == InodeKind::File
+}
+
+#[cfg(test)]
+mod tests;

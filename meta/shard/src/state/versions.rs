@@ -1,0 +1,130 @@
+//! Replaces the content of a file. The old content moves to an inode of its own (ADR 67).
+//!
+//! **Invariant:** no inode has the number of a file's current version, except the file itself. The
+//! transient file with that number was removed when its content moved in.
+
+use std::collections::BTreeSet;
+
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::CommittedFile;
+use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time};
+
+use super::{ArrivingContent, ShardState, StateReader};
+use crate::ops::create_transient::shorten;
+use crate::records::{ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord};
+use crate::result::OpResult;
+
+/// What becomes of replaced content.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OldContent {
+    /// It becomes an old version, unless it is empty or its directory is removed.
+    Kept,
+    /// Only open readers can use it, until it expires.
+    Dropped,
+}
+
+/// The new content of a file, and the future of the old one.
+pub(crate) struct Replacement<'a> {
+    pub(crate) content: ArrivingContent,
+    pub(crate) place: &'a EntryName,
+    pub(crate) old: OldContent,
+}
+
+impl StateReader<'_> {
+    /// The inode that has a version of a file now.
+    pub(crate) fn find_version(
+        self,
+        (mut id, mut file): (InodeId, FileRecord),
+        mut version: InodeId,
+        now: Time,
+    ) -> OpResult<(InodeId, FileRecord)> {
+        // An old version may have been restored and replaced again. Each step leads to a younger
+        // inode, so the loop ends.
+        while file.stamp(id).version != version {
+            if version == id {
+                let first = file.lineage.and_then(|lineage| lineage.first);
+                version = first.ok_or(Refusal::NoSnapshot)?;
+            }
+            let Some(InodeRecord::File(old)) = self.inode(version)? else {
+                return Err(Refusal::NoSnapshot.into());
+            };
+            if old.lineage.and_then(|lineage| lineage.origin) != Some(id) {
+                return Err(Refusal::NoSnapshot.into());
+            }
+            (id, file) = (version, old);
+        }
+        // The collector may have destroyed a part.
+        if let (Some(deadline), None, None) = (file.deadline(), file.cookie(), file.draft())
+            && deadline <= now.max(self.counters()?.now)
+        {
+            return Err(Refusal::NoSnapshot.into());
+        }
+        Ok((id, file))
+    }
+}
+
+impl ShardState<'_> {
+    /// Gives a file a new version. `after` has the new attributes.
+    pub(crate) fn replace_content(
+        &mut self,
+        id: InodeId,
+        (before, mut after): (&FileRecord, FileRecord),
+        Replacement {
+            content,
+            place,
+            old,
+        }: Replacement<'_>,
+    ) -> OpResult<CommittedFile> {
+        let mut lineage = before.lineage.unwrap_or_default();
+        let old_id = match lineage.version.replace(content.from) {
+            Some(version) => version,
+            None => *lineage.first.insert(self.fresh_inode(InodeKind::File)),
+        };
+        let is_kept = old == OldContent::Kept
+            && before.size() > 0
+            && self.read().keeps_versions(place.dir)?;
+        if is_kept {
+            lineage.kept = Some(self.now);
+        }
+        lineage.shared_bytes = 0;
+        let old_extents = self.move_extents(id, (old_id, 0))?;
+        let new_extents = self.move_extents(content.from, (id, 0))?;
+        self.remove_inode(content.from)?;
+        after.content = content.content;
+        after.lineage = Some(lineage);
+        let attributes = after.shown(id);
+        self.put_file(id, after)?;
+        let mut old = FileRecord {
+            attributes: before.attributes,
+            content: before.content.clone(),
+            lifecycle: before.lifecycle.clone(),
+            cache_owner: None,
+            holders: FileHolders::default(),
+            lineage: Some(FileLineage {
+                origin: Some(id),
+                shared_bytes: shared_bytes(&old_extents, &new_extents),
+                ..FileLineage::default()
+            }),
+        };
+        let away = if is_kept {
+            self.copy_xattrs(id, old_id)?;
+            self.keep_version((old_id, old), place, Some(id))?
+        } else {
+            let note = shorten(place.name.to_string());
+            old.expire(self.now.plus_ms(TRANSIENT_MS), note);
+            self.put_fresh_inode(old_id, &InodeRecord::File(old));
+            None
+        };
+        Ok(CommittedFile { attributes, away })
+    }
+}
+
+/// Space of the blocks of the old extents that new ones share, in bytes.
+fn shared_bytes(old: &[ExtentRecord], new: &[ExtentRecord]) -> u64 {
+    let groups: BTreeSet<_> = new.iter().filter_map(|record| record.group).collect();
+    old.iter()
+        .filter(|record| record.group.is_some_and(|group| groups.contains(&group)))
+        .fold(0, |sum, record| {
+            sum.saturating_add(record.extent.physical_bytes())
+        })
+}

@@ -1,0 +1,135 @@
+//! Shorthands for commits and drafts.
+
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{
+    CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, EndDraft, ExtentProofs,
+    KeepOld, LastContent, NewContent, SaveDraft, ShardQuery, ShardReply,
+};
+use eggs_proto::{ExtentBody, InodeId, Refusal};
+
+use super::{Bench, NEW, ROOT, name, proofs};
+
+/// A name in root.
+pub(crate) fn place(text: &str) -> EntryName {
+    EntryName {
+        dir: ROOT,
+        name: name(text),
+    }
+}
+
+/// A commit of client 1 to a linked file.
+pub(crate) const fn commit(file: InodeId, change: ContentChange) -> CommitContent {
+    CommitContent {
+        file,
+        draft: None,
+        client: 1,
+        change,
+        mtime: None,
+    }
+}
+
+/// Replaces any content.
+pub(crate) const fn replace(content: NewContent, place: EntryName, keep: KeepOld) -> ContentChange {
+    ContentChange::Replace {
+        base: None,
+        content,
+        place,
+        keep,
+    }
+}
+
+/// Terms of owner 5 for a draft that is shown at its deadline.
+pub(crate) const fn terms(place: EntryName, replaces: Option<InodeId>) -> DraftTerms {
+    DraftTerms {
+        owner: 5,
+        place,
+        replaces,
+        at_deadline: DraftFate::Show,
+    }
+}
+
+impl Bench {
+    /// A transient file that is going to have these bytes.
+    pub(crate) fn inline_content(&mut self, bytes: &[u8]) -> NewContent {
+        let (file, cookie) = self.create_transient();
+        let last = LastContent::Inline(bytes.to_vec());
+        NewContent { file, cookie, last }
+    }
+
+    /// A transient file with one extent in blocks, and the proofs for it.
+    pub(crate) fn block_content(&mut self) -> NewContent {
+        let (file, cookie) = self.create_transient();
+        let placed = self.add_extent((file, cookie), 0).expect("there is space");
+        let last = LastContent::Proofs(vec![ExtentProofs {
+            offset: 0,
+            proofs: proofs(&placed, 6),
+        }]);
+        NewContent { file, cookie, last }
+    }
+
+    pub(crate) fn commit(
+        &mut self,
+        file: InodeId,
+        change: ContentChange,
+    ) -> Result<CommittedFile, Refusal> {
+        let reply = self.change(commit(file, change))?;
+        Ok(reply.try_into().expect("a commit's reply"))
+    }
+
+    pub(crate) fn append(&mut self, file: InodeId, bytes: &[u8]) -> Result<CommittedFile, Refusal> {
+        self.commit(file, ContentChange::Append(bytes.to_vec()))
+    }
+
+    pub(crate) fn save(&mut self, content: &NewContent, terms: DraftTerms) -> Result<(), Refusal> {
+        let save = SaveDraft {
+            file: content.file,
+            cookie: content.cookie,
+            content: content.clone(),
+            attributes: NEW,
+            ctime: None,
+            terms,
+        };
+        self.change(save).map(drop)
+    }
+
+    pub(crate) fn end(
+        &mut self,
+        draft: &NewContent,
+        fate: DraftFate,
+        new_name: Option<EntryName>,
+    ) -> Result<CommittedFile, Refusal> {
+        let end = EndDraft {
+            file: draft.file,
+            cookie: draft.cookie,
+            fate,
+            new_name,
+        };
+        Ok(self.change(end)?.try_into().expect("a commit's reply"))
+    }
+
+    /// What a client reads of a version. Each byte in blocks reads as `#`.
+    pub(crate) fn read(&self, file: InodeId, version: Option<InodeId>) -> Result<Vec<u8>, Refusal> {
+        let reply = self.query(&ShardQuery::Extents {
+            file,
+            offset: 0,
+            limit: 1000,
+            cookie: None,
+            version,
+        })?;
+        let ShardReply::Extents {
+            extents, content, ..
+        } = reply
+        else {
+            panic!("{reply:?}");
+        };
+        let bytes = extents.into_iter().flat_map(|extent| match extent.body {
+            ExtentBody::Inline(bytes) => bytes,
+            ExtentBody::Hole => vec![0; extent.size as usize],
+            ExtentBody::Blocks { .. } => vec![b'#'; extent.size as usize],
+        });
+        let bytes: Vec<u8> = bytes.collect();
+        assert_eq!(content.size, bytes.len() as u64);
+        assert!(version.is_none_or(|version| version == content.version));
+        Ok(bytes)
+    }
+}
