@@ -232,6 +232,10 @@ const IMPURE: &[&str] = &[
     "ToSocketAddrs",
 ];
 
+/// The leader's rules take an `Instant`, and only the clock can make one. The simulator reads it
+/// once, here, as its time 0. Its test of determinism shows that the value has no effect.
+const TIME_ORIGIN: &str = "chaos/sim/src/world.rs";
+
 const FILE_LINES_MAX: usize = 800;
 
 /// Folders with Rust code.
@@ -307,6 +311,7 @@ fn pure_crates_know_nothing_of_the_world() -> Result<()> {
             for line in code
                 .lines()
                 .filter(|line| !line.trim_start().starts_with("//"))
+                .filter(|line| !(file.ends_with(TIME_ORIGIN) && *line == "use std::time::Instant;"))
             {
                 problems.extend(
                     IMPURE
