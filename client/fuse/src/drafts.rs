@@ -34,7 +34,9 @@ pub(crate) struct KeptDraft {
 
 /// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft needs it.
 #[derive(Default)]
-pub(crate) struct RecallListeners(Mutex<HashMap<(ShardId, u64), Weak<AbortOnDropHandle<()>>>>);
+pub(crate) struct RecallListeners(Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>);
+
+type RecallListener = AbortOnDropHandle<()>;
 
 impl KeptDraft {
     pub(crate) async fn saved(&self) -> SavedDraft {
@@ -82,7 +84,7 @@ impl FileSystem {
         }
     }
 
-    fn listen(self: &Arc<Self>, shard: ShardId, owner: u64) -> Arc<AbortOnDropHandle<()>> {
+    fn listen(self: &Arc<Self>, shard: ShardId, owner: u64) -> Arc<RecallListener> {
         let mut listeners = self.recalls.0.lock();
         listeners.retain(|_, listener| listener.strong_count() > 0);
         if let Some(listener) = listeners.get(&(shard, owner)).and_then(Weak::upgrade) {

@@ -66,10 +66,13 @@ impl FileSystem {
         permissions: u32,
     ) -> FsResult<()> {
         let mode = self.getattr(id).await?.attributes.mode & eggs_proto::MODE_MASK;
-        let mut change = SetattrRequest::default();
-        change.attributes = AttributeChange {
+        let attributes = AttributeChange {
             mode: Some(mode & !0o777 | permissions),
             ..AttributeChange::default()
+        };
+        let change = SetattrRequest {
+            attributes,
+            ..SetattrRequest::default()
         };
         self.setattr(who, id, change).await.map(drop)
     }

@@ -500,7 +500,7 @@ impl ChangeGenerator {
         let (home, key, inode) = self.snapshot();
         match self.below(12) {
             8 => C::ReviveDirectory(ReviveDirectory {
-                dir: self.dir(),
+                dir: [self.dir(), dir_of(2)][self.below(2) as usize],
                 transaction,
             }),
             9..=10 => C::LockVersion(LockVersion {

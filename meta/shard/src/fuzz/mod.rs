@@ -179,6 +179,14 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         bench.create_directory(&format!("d{counter}"), counter);
     }
     bench.create_file("a");
+    // Chance alone rarely detaches a directory, and some changes need one.
+    if seeds.first().is_some_and(|seed| seed % 1_500 == 0) {
+        let detach = eggs_proto::shard::DetachDirectory {
+            dir: generator::dir_of(2),
+            transaction: eggs_proto::TransactionId(0),
+        };
+        bench.serve(detach).unwrap();
+    }
     let mut seen = directories(&bench);
     for (at, seed) in seeds.iter().enumerate() {
         let mut generator = ChangeGenerator::new(*seed, &bench, &files);
