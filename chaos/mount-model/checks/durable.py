@@ -46,7 +46,8 @@ def close_reports_a_full_quota_and_keeps_the_old_content():
     unnamed = os.open('full', os.O_TMPFILE | os.O_WRONLY)
     cli('quota', 'set', inside('full'), '--bytes', '100K')
     probes = (f'full/probe{number}' for number in range(100_000))
-    until(lambda: outcome(put, next(probes), b'probe')[0] == 'EDQUOT')
+    for top in hosts:  # each mount learns of the quota by itself
+        until(lambda: outcome(put, f'{top}/{next(probes)}', b'probe')[0] == 'EDQUOT')
 
     def store(descriptor, last_call, *arguments):
         os.write(descriptor, b'does not fit')

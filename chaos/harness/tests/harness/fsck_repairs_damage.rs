@@ -162,7 +162,7 @@ impl Vandal {
 }
 
 /// What is to be found, and what would be done about it.
-const DAMAGE: [(&str, &str); 9] = [
+const DAMAGE: [(&str, &str); 10] = [
     ("bar-leaked", "end the bar of transaction"),
     ("coordinator-parent", "tell the coordinator that the parent"),
     (
@@ -175,6 +175,8 @@ const DAMAGE: [(&str, &str); 9] = [
     ("file-without-name", "a name in /lost+found"),
     ("lock-leaked", "end the lock of transaction"),
     ("tree-report", "report again"),
+    // The file without owners has also forgotten the directory that counts it.
+    ("tree-sums", "count again what is in"),
 ];
 
 fn report(cluster: &TestCluster, args: &[&str]) -> Result<(Option<i32>, Value)> {

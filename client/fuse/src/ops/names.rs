@@ -149,8 +149,9 @@ impl FileSystem {
         nodes.extend(self.files.at(place));
         nodes.retain(|node| node.view.lock().writers > 0);
         for node in nodes {
-            if let Ok(file) = node.lock().await {
-                self.show(&node, file).await?;
+            match node.lock().await {
+                Err(Errno::STALE) => {} // its open has failed, so nothing was written
+                file => self.show(&node, file?).await?,
             }
         }
         Ok(())
