@@ -94,7 +94,13 @@ impl Run {
         fate: DraftFate,
     ) -> (Outcome, Outcome) {
         let NewContent { file, cookie, .. } = content;
-        let named = Target::Name(at.clone(), Replace::Never);
+        // A new file needs a name without an inode. A reservation does not keep it out.
+        let dir = self.model.directories.get(&at.dir);
+        let replace = match dir.and_then(|dir| dir.entries.get(&at.name)) {
+            Some(_) => Replace::Never,
+            None => Replace::Files,
+        };
+        let named = Target::Name(at.clone(), replace);
         let expected = match replaces {
             Some(_) => Ok(()),
             None => self.model.clone().publish(file, false, &named).map(drop),
