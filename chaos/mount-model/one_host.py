@@ -1,7 +1,8 @@
 """One process makes the same calls on a mount and on a local disk. Both have to answer alike.
 
-Without the policy `edit on`, the mount may refuse a call with EROFS. A second mount has to show
-each file that is not being written.
+Without the policy `edit on`, the mount may refuse a call with EROFS. It may refuse to exchange a
+hard link with a name in another directory. A second mount has to show each file that is not being
+written.
 """
 import os
 from dataclasses import dataclass
@@ -45,19 +46,20 @@ class OneHost:
         self.mounted, self.other, self.local = places.first, places.observer, places.local
         self.descriptors = []
         self.writes = 0
+        self.linked = set()  # local inodes that have had several names
 
-    def both(self, call, mounted, local):
+    def both(self, call, mounted, local, refusal=None):
         """Makes a call on both file systems. Returns both results, or None after an error."""
         error, result = outcome(call, *mounted)
-        if error == 'EROFS' and not self.places.edits:
+        if (error == 'EROFS' and not self.places.edits) or (error and error == refusal):
             return None
         expected, local_result = outcome(call, *local)
         assert error == expected, f'the mount answers {error}, a local disk {expected}'
         return None if error else (result, local_result)
 
-    def by_name(self, call, *names):
+    def by_name(self, call, *names, refusal=None):
         paths = [[root / name for name in names] for root in (self.mounted, self.local)]
-        return self.both(call, *paths)
+        return self.both(call, *paths, refusal)
 
     def by_descriptor(self, call, descriptor):
         return self.both(call, [descriptor.mounted], [descriptor.local])
@@ -175,11 +177,14 @@ class OneHost:
 
     @step(source=NAMES, to=NAMES, flags=[0, 0, calls.NOREPLACE, calls.EXCHANGE])
     def rename(self, source, to, flags):
-        self.by_name(lambda *paths: calls.rename(*paths, flags), source, to)
+        inodes = {status.st_ino for status in map(self.status, (source, to)) if status}
+        refusal = 'EXDEV' if flags == calls.EXCHANGE and inodes & self.linked else None
+        self.by_name(lambda *paths: calls.rename(*paths, flags), source, to, refusal=refusal)
 
     @step(source=NAMES, to=NAMES)
     def link(self, source, to):
-        self.by_name(os.link, source, to)
+        if self.by_name(os.link, source, to):
+            self.linked.add(self.status(to).st_ino)
 
     @step(which=PICKS, to=NAMES)
     def link_descriptor(self, which, to):
@@ -187,7 +192,8 @@ class OneHost:
         if descriptor.writes:
             mounted = descriptor.mounted, self.mounted / to
             local = descriptor.local, self.local / to
-            self.both(calls.link_descriptor, mounted, local)
+            if self.both(calls.link_descriptor, mounted, local):
+                self.linked.add(self.status(to).st_ino)
 
     @step(name=NAMES)
     def unlink(self, name):
