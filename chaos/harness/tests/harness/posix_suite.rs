@@ -5,7 +5,7 @@
 use std::fs;
 
 use anyhow::{Context, Result};
-use eggs_harness::{ClusterOptions, TestCluster};
+use eggs_harness::ClusterOptions;
 
 use crate::mount_checks::small_cluster;
 
@@ -17,8 +17,7 @@ fn the_posix_suite_passes() -> Result<()> {
         eprintln!("skipped: the suite acts as other users, which needs root");
         return Ok(());
     }
-    let cluster = TestCluster::start(ClusterOptions::default())?;
-    cluster.wait_healthy()?;
+    let cluster = small_cluster(ClusterOptions::small())?;
     cluster.operate("policy set / edit on")?;
     fs::create_dir(cluster.mount().join("suite")).context("make a directory")?;
     // The suite goes on after a failure and tells of all of them.
