@@ -31,6 +31,16 @@ def appends_of_two_hosts_arrive_each_in_one_piece():
     both('log', get('log'))
 
 
+@check_with_edit
+def a_writer_that_reads_across_the_end_sees_the_append_of_another_host():
+    put('f', b'first')
+    descriptor = os.open('f', os.O_RDWR | os.O_APPEND)
+    same(os.pread(descriptor, 99, 0), b'first')
+    append(there('f'), b' second')
+    same(os.pread(descriptor, 99, 0), b'first second')
+    os.close(descriptor)
+
+
 @check
 def ranks_log_to_one_file():
     def work(top, rank):
@@ -110,7 +120,8 @@ def racing_replacements_are_never_blended_or_lost():
     on_both_hosts(work)
     size = len(get('f'))
     both('f', unique_bytes(size, size))
-    until(lambda: sorted([size, *old_sizes('f')]) == list(range(5000, 5040)))
+    # If both hosts create the name at once, the later one keeps its first content twice.
+    until(lambda: {size, *old_sizes('f')} == set(range(5000, 5040)))
 
 
 @check

@@ -43,6 +43,7 @@ impl World {
             let draft = self.renew(file, now)?;
             draft.terms.at_deadline = access.at_deadline;
         }
+        self.outdate_drafts(file);
         let before = self.stamp(file);
         let check_base = |base: Option<ContentStamp>| match base {
             Some(base) if base != before => Err(format!("{file} was {before:?}, not {base:?}")),
@@ -134,12 +135,22 @@ impl World {
             (true, DraftFate::Show, Some(replaced)) => {
                 let parts = self.oracle.contents.remove(&file).unwrap_or_default();
                 let old = self.replace(replaced, (file, parts))?;
+                self.outdate_drafts(replaced);
                 self.require_kept(old, &place)
             }
             (false, DraftFate::SetAside, _) => self.require_kept(file, &place),
             (false, DraftFate::Show, _) if may_fail => self.require_kept(file, &place),
             (false, DraftFate::Show, _) | (true, DraftFate::SetAside, _) => {
                 Err(format!("{file} is {outcome} instead of {fate:?}"))
+            }
+        }
+    }
+
+    /// No deadline may show a draft over a later change.
+    fn outdate_drafts(&mut self, changed: InodeId) {
+        for draft in self.oracle.drafts.values_mut() {
+            if draft.terms.replaces == Some(changed) {
+                draft.terms.at_deadline = DraftFate::SetAside;
             }
         }
     }

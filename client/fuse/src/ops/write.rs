@@ -59,11 +59,11 @@ impl FileSystem {
         let open = self.handles.file(handle)?;
         let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
-        let bytes = match stored.filter(|stored| !open.writes || offset < stored.size()) {
+        let end = offset.saturating_add(len.into());
+        let bytes = match stored.filter(|stored| !open.writes || end <= stored.size()) {
             Some(stored) => open.reader.read(&stored, offset, len).await?,
             None => {
                 let mut file = node.lock().await?;
-                let end = offset.saturating_add(len.into());
                 if file.core.has_unsaved_appends() && end > file.core.base_size() {
                     file.core.store();
                     file = self.settle(node, file).await?;

@@ -93,10 +93,11 @@ impl Operation for CommitContent {
 fn open(state: &mut ShardState<'_>, commit: &CommitContent) -> OpResult<(FileRecord, FileRecord)> {
     let id = commit.file;
     let (before, mut after) = match commit.draft {
-        None => state
-            .read()
-            .linked_file(id)
-            .map(|file| (file.clone(), file))?,
+        None => {
+            let file = state.read().linked_file(id)?;
+            state.outdate_drafts(id)?;
+            (file.clone(), file)
+        }
         Some(access) => {
             let (before, terms) = state.read().draft(id, access.cookie)?;
             let terms = DraftTerms {

@@ -102,6 +102,22 @@ impl ShardState<'_> {
         Ok(())
     }
 
+    /// The content of a file changes. Its drafts were closed before that, so their deadline must
+    /// not show them. An owner that is alive states its terms again.
+    pub(crate) fn outdate_drafts(&mut self, changed: InodeId) -> OpResult<()> {
+        for listed in self.read().drafts(changed)? {
+            let mut file = self.read().file(listed.draft)?;
+            if let FileLifecycle::Transient(transient) = &mut file.lifecycle
+                && let Some(terms) = &mut transient.draft
+                && terms.at_deadline == DraftFate::Show
+            {
+                terms.at_deadline = DraftFate::SetAside;
+                self.put_file(listed.draft, file)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Why a draft cannot be shown, if so. The error is a reason that passes.
     pub(crate) fn obstacle(&self, id: InodeId, terms: &DraftTerms) -> OpResult<Option<Refusal>> {
         let Some(replaced) = terms.replaces else {
@@ -148,7 +164,9 @@ impl ShardState<'_> {
                 let mut after = before.clone();
                 after.attributes.mtime = file.attributes.mtime;
                 after.attributes.ctime = self.now.into();
-                self.replace_content(replaced, (&before, after), replacement)
+                let shown = self.replace_content(replaced, (&before, after), replacement)?;
+                self.outdate_drafts(replaced)?;
+                Ok(shown)
             }
         }
     }

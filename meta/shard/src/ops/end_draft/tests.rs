@@ -102,6 +102,27 @@ fn a_replaced_file_takes_the_content_and_mtime_of_the_draft() {
 }
 
 #[test]
+fn a_deadline_does_not_show_a_draft_over_a_later_change() {
+    for is_append in [false, true] {
+        let mut bench = Bench::new();
+        let file = bench.create_file("a");
+        let dead = draft(&mut bench, terms(place("a"), Some(file)));
+        if is_append {
+            bench.append(file, b"!").unwrap();
+        } else {
+            let later = bench.inline_content(b"later");
+            bench.save(&later, terms(place("a"), Some(file))).unwrap();
+            bench.end(&later, Show, None).unwrap();
+        }
+        let current = bench.read(file, None);
+        bench.wait_ms(2 * DRAFT_MS);
+        assert_eq!(bench.destroy(dead.file), Ok(1));
+        assert_eq!(bench.read(file, None), current);
+        assert!(old_content(&bench).contains(&b"draft".to_vec()));
+    }
+}
+
+#[test]
 fn a_draft_is_set_aside_if_its_file_is_gone_and_dropped_if_it_is_empty() {
     let mut bench = Bench::new();
     let inode = bench.create_file("a");
