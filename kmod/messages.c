@@ -329,9 +329,7 @@ static bool take_blocks(struct wire_extent_body_blocks *told, struct eggs_extent
 		wire_get_extent_block(&told->blocks.items, &block);
 		extent->blocks[i].block = block.block;
 		extent->blocks[i].service = block.service;
-		/* A damaged block may have intact pages, and each page is verified. */
-		extent->blocks[i].stored = block.state.kind == wire_block_state_is_stored ||
-					   block.state.kind == wire_block_state_is_damaged;
+		extent->blocks[i].stored = block.state.kind == wire_block_state_is_stored;
 	}
 	return true;
 }

@@ -1,5 +1,7 @@
 //! Metrics of the garbage collector.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use eggs_obs::metric_table;
 use eggs_proto::work::{WorkKind, WorkProgress};
 
@@ -67,7 +69,7 @@ impl GcMetrics {
         self.beyond.set(gauge(stats.beyond));
     }
 
-    pub(crate) fn count_healed(&self, stats: &HealStats) {
+    fn count_healed(&self, stats: &HealStats) {
         self.healed_blocks.inc_by(stats.blocks);
         self.healed_bytes.inc_by(stats.bytes);
         self.heal_failures.inc_by(stats.failures);
@@ -101,9 +103,13 @@ impl GcMetrics {
     }
 }
 
-/// The date of the cluster, in seconds since 1970.
-pub(crate) fn timestamp() -> i64 {
-    gauge(eggs_rpc::clock::date().0 / 1000)
+/// Seconds since 1970.
+pub(crate) fn timestamp(time: SystemTime) -> i64 {
+    gauge(
+        time.duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_secs(),
+    )
 }
 
 fn gauge(count: u64) -> i64 {

@@ -3,19 +3,16 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, bail};
 use eggs_block_store::{Disk, DiskOptions, DiskUsage};
-use eggs_proto::activity::DiskDevice;
 use eggs_proto::registry::{DiskPace, ServiceRegistration, ServiceReport};
-use eggs_proto::{BlockServiceId, FailureDomainId};
+use eggs_proto::{BlockServiceId, FailureDomainId, Time};
 use parking_lot::Mutex;
 
 use crate::Args;
 use crate::damage_reports::DamageReports;
-use crate::devices::find_device;
-use crate::disk_claims::DiskStanding;
 use crate::disk_threads::{DiskThreads, WorkKind};
 use crate::known_disks::KnownDisks;
 use crate::latencies::{LatencyRecorder, TimedOperation};
@@ -29,7 +26,6 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(10);
 pub struct ServedDisk {
     /// The disk.
     pub disk: Disk,
-    pub(crate) standing: DiskStanding,
     pub(crate) pool: DiskThreads,
     pub(crate) latencies: LatencyRecorder,
     pub(crate) damage: DamageReports,
@@ -43,6 +39,12 @@ pub struct ServedDisk {
 pub struct ServedDisks {
     disks: Arc<BTreeMap<BlockServiceId, Arc<ServedDisk>>>,
     left_out: u64,
+}
+
+/// The wall clock of this machine.
+pub(crate) fn now() -> Time {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    Time(since.map_or(0, |since| since.as_millis() as u64))
 }
 
 impl ServedDisks {
@@ -97,7 +99,6 @@ impl ServedDisks {
             let (service, path) = (disk.service(), disk.path().to_owned());
             let pool = DiskThreads::new(thread_name(&path), QUEUE_MAX);
             let disk = ServedDisk {
-                standing: DiskStanding::new(&disk)?,
                 disk,
                 pool,
                 latencies: LatencyRecorder::new(),
@@ -120,10 +121,9 @@ impl ServedDisks {
         })
     }
 
-    /// The disk with this block service, unless it is a copy.
+    /// The disk with this block service.
     pub(crate) fn get(&self, service: BlockServiceId) -> Option<&Arc<ServedDisk>> {
-        let served = self.disks.get(&service);
-        served.filter(|served| !served.standing.is_copy())
+        self.disks.get(&service)
     }
 
     /// Number of disks that could not be opened.
@@ -146,13 +146,6 @@ impl ServedDisks {
                 class: label.class,
             })
             .collect()
-    }
-
-    /// The drives under the disks.
-    pub fn devices(&self) -> Vec<(BlockServiceId, DiskDevice)> {
-        let disks = self.all().map(|served| &served.disk);
-        let found = disks.map(|disk| (disk.service(), find_device(disk.path())));
-        found.collect()
     }
 
     /// The latest reports for the registry. Does not access the disks.
@@ -181,7 +174,7 @@ impl ServedDisks {
         for served in self.all() {
             let disk = served.clone();
             let _ = served.pool.submit(WorkKind::Background, move || {
-                disk.disk.sweep(eggs_rpc::clock::earliest_date());
+                disk.disk.sweep(now());
             });
         }
     }
@@ -189,10 +182,6 @@ impl ServedDisks {
 
 impl ServedDisk {
     fn look(&self) {
-        if !self.standing.inspect(&self.disk) {
-            *self.report.lock() = None;
-            return;
-        }
         // A failure was logged and counted. The report just ages.
         if let Ok(usage) = self.disk.usage() {
             let mut report = self.report.lock();

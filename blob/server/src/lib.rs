@@ -11,8 +11,6 @@
 
 mod args;
 mod damage_reports;
-mod devices;
-mod disk_claims;
 mod disk_threads;
 mod disks;
 mod known_disks;
@@ -24,7 +22,6 @@ mod queued_request;
 mod read;
 mod reports;
 mod run;
-mod search;
 mod service;
 
 pub use args::{Args, BadDisk, DiskArg};

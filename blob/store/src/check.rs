@@ -33,10 +33,7 @@ impl Disk {
             StoreError::Io { source, .. } if is_medium_error(source) => {
                 BlockRefusal::Unreadable.into()
             }
-            StoreError::Io { .. }
-            | StoreError::Refused(_)
-            | StoreError::Fenced
-            | StoreError::Missing => error,
+            StoreError::Io { .. } | StoreError::Refused(_) | StoreError::Fenced => error,
         })
     }
 

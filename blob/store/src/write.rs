@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
-use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time, is_certificate_valid};
+use eggs_proto::{BlockFacts, BlockId, CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, MacTag, Statement, Time};
 
 use crate::format::{file_bytes, is_block_size, trailer};
 use crate::paths::slot_of;
@@ -64,7 +64,7 @@ impl Disk {
         if checksum != facts.checksum {
             return Err(BlockRefusal::BadPayload.into());
         }
-        self.refuse_changes()?;
+        self.refuse_if_fenced()?;
         let found = self.stored_copy(facts)?;
         let is_packed = self.packs.find(facts.block).is_some();
         if is_packed || (found == StoredCopy::Missing && self.packs_new(facts.size)) {
@@ -79,8 +79,7 @@ impl Disk {
             self.publish(facts.block, &mut temporary, length)?;
             self.sync_slot(facts.block)?;
         }
-        self.refuse_changes()?;
-        self.presence.note_write();
+        self.refuse_if_fenced()?;
         Ok(self.label.key.sign(Statement::Written, facts))
     }
 
@@ -94,7 +93,8 @@ impl Disk {
         if !self.label.key.verify(statement, facts, &order.certificate) {
             return Err(BlockRefusal::BadCertificate.into());
         }
-        if !is_certificate_valid(order.expiry, now) {
+        let latest = now.plus_ms(CERTIFICATE_MS + CLOCK_SKEW_MS_MAX);
+        if now > order.expiry || order.expiry > latest {
             return Err(BlockRefusal::Expired.into());
         }
         if self.tombstones.contains(facts.block) {

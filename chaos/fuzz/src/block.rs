@@ -25,9 +25,6 @@ pub fn block(bytes: &[u8]) {
             | BlockRequest::Check { .. }
             | BlockRequest::List { .. }
             | BlockRequest::Locate { .. }
-            | BlockRequest::Describe { .. }
-            | BlockRequest::StoreForwards { .. }
-            | BlockRequest::ReadForwards { .. }
             | BlockRequest::Report { .. }
             | BlockRequest::Damaged { .. },
         )

@@ -74,7 +74,7 @@ impl DriverShell {
                 return None;
             }
             let clocks = DriverClocks {
-                group: world.clock(self.process, GroupId::CDC),
+                wall: world.clock(self.process),
                 monotonic: Duration::from_micros(world.now_us),
             };
             let state = world.group(GroupId::CDC).known_to(self.process);

@@ -14,7 +14,6 @@
 
 mod announce;
 mod client;
-mod clocks;
 mod cluster;
 mod collector;
 mod commit;

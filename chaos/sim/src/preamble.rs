@@ -71,7 +71,7 @@ impl World {
         let command = RegistryCommand::SetQuota { dir, limits };
         let node = NodeId::new(ProcessRole::Registry, 0);
         let header = CommandHeader {
-            clock: self.clock(node, GroupId::REGISTRY),
+            now: self.clock(node),
             request: None,
         };
         let body = encode(&command);
@@ -149,7 +149,7 @@ impl World {
     fn transaction_command(&mut self, command: CdcCommand) {
         let body = command.encode();
         let header = CommandHeader {
-            clock: self.clock(NodeId::new(ProcessRole::Cdc, 0), GroupId::CDC),
+            now: self.clock(NodeId::new(ProcessRole::Cdc, 0)),
             request: None,
         };
         let proposal = Proposal {
@@ -164,7 +164,7 @@ impl World {
     /// Applies a change at once.
     fn change_now(&mut self, shard: ShardId, id: RequestId, change: ShardChange) -> StepOutcome {
         let node = NodeId::new(ProcessRole::Shard, 0);
-        let clock = self.clock(node, GroupId::of_shard(shard));
+        let now = self.clock(node);
         let context = PrepareContext {
             map: &eggs_proto::ClusterMap::default(),
             keys: &|_| None,
@@ -172,7 +172,7 @@ impl World {
             shares: &eggs_shard::Shares::ALL_FULL,
             entropy: [0; 32],
             origin: PeerRole::Server,
-            now: clock.date,
+            now,
         };
         let group = GroupId::of_shard(shard);
         let state = &self.group(group).state;
@@ -181,7 +181,7 @@ impl World {
             return StepOutcome::Refused(Refusal::Unsupported);
         };
         let header = CommandHeader {
-            clock,
+            now,
             request: Some(id),
         };
         let proposal = Proposal {

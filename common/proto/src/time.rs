@@ -4,8 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A date in milliseconds since the Unix epoch, or a *steady time*: the milliseconds that monotonic
-/// clocks have counted since a group began. Deadlines and ages are in steady time.
+/// Milliseconds since the Unix epoch, set by a leader. It never decreases within a group.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -145,7 +145,10 @@ async fn proposals(leader: &Group, clients: usize, rows: &mut Vec<Row>) -> Resul
                 let mut count = 0u64;
                 while begin.elapsed() < BOUND {
                     let command = Command {
-                        header: CommandHeader::at(Time(1), None),
+                        header: CommandHeader {
+                            now: Time(1),
+                            request: None,
+                        },
                         body: vec![7; 100],
                     };
                     let deadline = Instant::now() + Duration::from_secs(10);

@@ -10,7 +10,6 @@ use eggs_proto::ClientIdentity;
 use eggs_proto::hello::{BadSecret, PeerRole, Secret};
 
 use crate::encryption::{BadEncryption, Encryption};
-use crate::founding_gate::FoundingGate;
 use crate::identity_credential::{BadCredential, IdentityCredential};
 
 /// A larger file is certainly something else, in bytes.
@@ -24,8 +23,6 @@ pub struct Credentials {
     /// Of a restricted client.
     identity: Option<Arc<IdentityCredential>>,
     pub(crate) encryption: Encryption,
-    /// Of a server.
-    pub(crate) gate: Option<FoundingGate>,
 }
 
 /// Why a secret file cannot be used.
@@ -109,7 +106,6 @@ impl Credentials {
             secret: cluster_secret,
             identity: None,
             encryption: Encryption::Network,
-            gate: None,
         }
     }
 
@@ -120,7 +116,6 @@ impl Credentials {
             secret: client_secret,
             identity: None,
             encryption: Encryption::Network,
-            gate: None,
         }
     }
 
@@ -131,7 +126,6 @@ impl Credentials {
             secret: credential.secret.clone(),
             identity: Some(Arc::new(credential)),
             encryption: Encryption::Network,
-            gate: None,
         }
     }
 
@@ -150,13 +144,6 @@ impl Credentials {
     #[must_use]
     pub const fn encrypting(mut self, encryption: Encryption) -> Self {
         self.encryption = encryption;
-        self
-    }
-
-    /// Makes all connections with these credentials pass the gate.
-    #[must_use]
-    pub fn behind(mut self, gate: &FoundingGate) -> Self {
-        self.gate = Some(gate.clone());
         self
     }
 

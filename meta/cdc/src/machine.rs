@@ -2,7 +2,8 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{
-    ApplyContext, Fault, Outcome, StateMachine, Store, StoreRead, decode_command, to_bytes,
+    ApplyContext, Fault, Outcome, PutRow, RestoredRow, StateMachine, Store, StoreRead,
+    decode_command, to_bytes,
 };
 use eggs_proto::cdc::CdcOperation;
 use eggs_proto::{Time, TransactionId, encode};
@@ -46,8 +47,13 @@ impl StateMachine for CdcMachine {
         restore::is_empty(store)
     }
 
-    fn skip_ids(&self, store: &mut dyn Store, date: Time) -> Result<(), Fault> {
-        restore::skip_ids(store, date)
+    fn restored(
+        &self,
+        _now: Time,
+        row: RestoredRow<'_>,
+        put: &mut PutRow<'_>,
+    ) -> Result<(), Fault> {
+        restore::take(row, put)
     }
 }
 
@@ -66,7 +72,7 @@ fn step_done(
     if transaction.step.is_decided()
         && let StepOutcome::Refused(refusal) = &outcome
     {
-        let record = StuckTransaction::new(id, &transaction, refusal.clone(), context.steady);
+        let record = StuckTransaction::new(id, &transaction, refusal.clone(), context.now);
         store.put(keys::STUCK, &keys::stuck(id), &to_bytes(&record));
         if transaction.outcome == Some(TransactionOutcome::Done) {
             transaction.outcome = Some(TransactionOutcome::Stuck);
@@ -140,6 +146,6 @@ fn finish(
     let request = transaction.request;
     store.delete(keys::TRANSACTIONS, &keys::transaction(id));
     state::count(store, keys::ENDED)?;
-    outcomes::remember_finished(store, request, &outcome, context.steady)?;
+    outcomes::remember_finished(store, request, &outcome, context.now)?;
     Ok(CdcAnswer::Finished { request, outcome })
 }

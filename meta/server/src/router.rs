@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 
 use eggs_cluster::ClusterClient;
 use eggs_cluster::access::AuditLog;
-use eggs_host::RecoveryAgent;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::settings::RateLimits;
@@ -47,15 +46,13 @@ pub(crate) trait MessageService: Send + Sync + 'static {
 pub(crate) struct RequestRouter<S> {
     pub service: S,
     pub node: OnceLock<Arc<Node>>,
-    recovery: Arc<RecoveryAgent>,
 }
 
 impl<S: MessageService> RequestRouter<S> {
-    pub fn new(service: S, recovery: Arc<RecoveryAgent>) -> Arc<Self> {
+    pub fn new(service: S) -> Arc<Self> {
         Arc::new(Self {
             service,
             node: OnceLock::new(),
-            recovery,
         })
     }
 }
@@ -82,7 +79,6 @@ impl<S: MessageService> RequestRouter<S> {
             MessageKind::Meta => {
                 let answer = match decode_request(&request.body) {
                     Ok(MetaRequest::Hold { ms }) => self.service.pause_transactions(node, ms),
-                    Ok(MetaRequest::Recovery(step)) => self.recovery.answer(Some(node), step).await,
                     Ok(asked) => node.handle_meta(asked, request.deadline.into_std()).await,
                     Err(error) => Err(error),
                 };

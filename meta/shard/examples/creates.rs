@@ -69,7 +69,7 @@ fn create(store: &MemoryStore, at: u64) -> Command {
         sequence: at,
     });
     Command {
-        header: CommandHeader::at(now, request),
+        header: CommandHeader { now, request },
         body: encode(&command),
     }
 }

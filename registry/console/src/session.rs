@@ -43,16 +43,6 @@ pub(crate) struct DashboardSession {
 }
 
 impl DashboardSession {
-    /// Verifies the cookie of a request.
-    pub(crate) fn verify(headers: &HeaderMap, console: &Console) -> Result<Self, ApiError> {
-        let token = cookie(headers)
-            .and_then(|text| {
-                DashboardToken::verify(TokenKind::Session, text, &console.secret, now()).ok()
-            })
-            .ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "sign in first"))?;
-        Ok(Self { token })
-    }
-
     /// Refuses people without the cluster secret.
     pub(crate) fn operators_only(&self) -> Result<(), ApiError> {
         match self.token.role {
@@ -76,7 +66,12 @@ impl FromRequestParts<Arc<Console>> for DashboardSession {
         if parts.method != Method::GET {
             check_origin(&parts.headers)?;
         }
-        Self::verify(&parts.headers, console)
+        let token = cookie(&parts.headers)
+            .and_then(|text| {
+                DashboardToken::verify(TokenKind::Session, text, &console.secret, now()).ok()
+            })
+            .ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "sign in first"))?;
+        Ok(Self { token })
     }
 }
 

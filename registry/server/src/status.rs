@@ -1,14 +1,10 @@
-//! The JSON of `/api/v1`. In `status`, `map` and `targets`, names and meanings are stable, and
-//! fields may be added. The other paths serve the pages of the dashboard, and change with them.
+//! The JSON of `/api/v1/status`, `/api/v1/map` and `/api/v1/targets`. Names and meanings are
+//! stable; fields may be added.
 //!
 //! Bytes are numbers, times are milliseconds since 1970 (`_ms`) or milliseconds ago (`_ago_ms`),
 //! ids are strings as everywhere else in EggsFS.
 
-mod event_list;
-mod fleet;
-mod listing;
 mod map;
-mod overview;
 mod parts;
 mod scrape_targets;
 
@@ -22,11 +18,7 @@ use serde::Serialize;
 
 use crate::remedies::ProcessManager;
 
-pub(crate) use event_list::EventPage;
-pub(crate) use fleet::{HostFleet, HostInventory};
-pub(crate) use listing::{ListQuery, PAGE_ROWS};
 pub(crate) use map::MapJson;
-pub(crate) use overview::OverviewJson;
 use parts::{ClassJson, DomainJson, FindingJson, GroupJson, NodeJson};
 pub(crate) use parts::{group_state_name, severity_name, state_name};
 pub(crate) use scrape_targets::ScrapeTarget;
@@ -45,9 +37,9 @@ pub(crate) struct AppliedState {
     pub view: ClusterView,
 }
 
-/// The replica that answers, and how current its state is.
+/// `/api/v1/status`
 #[derive(Debug, Serialize)]
-struct ServedByJson {
+pub(crate) struct StatusJson {
     version: &'static str,
     cluster: String,
     served_by: String,
@@ -59,13 +51,6 @@ struct ServedByJson {
     time_ms: u64,
     /// How long the state has not changed; one or two seconds are normal.
     age_ms: u64,
-}
-
-/// `/api/v1/status`
-#[derive(Debug, Serialize)]
-pub(crate) struct StatusJson {
-    #[serde(flatten)]
-    served: ServedByJson,
     health: HealthJson,
     totals: TotalsJson,
     /// The shards in order, the CDC, the registry.
@@ -106,7 +91,7 @@ impl AppliedState {
                 severity: Severity::Down,
                 what: "the registry has no leader".into(),
                 affects: "changes of the cluster map wait; an election takes about 3 s".into(),
-                remedy: format!("eggsrun --dir DIR status{}", eggs_registry_state::IF_LOST),
+                remedy: "eggsrun --dir DIR status".into(),
             });
         } else if self.age > OLD {
             findings.push(HealthFinding {
@@ -135,9 +120,10 @@ impl AppliedState {
         }
     }
 
-    fn served_by(&self) -> ServedByJson {
+    /// Everything that the dashboard shows.
+    pub(crate) fn status(&self) -> StatusJson {
         let map = &self.view.map;
-        ServedByJson {
+        StatusJson {
             version: env!("CARGO_PKG_VERSION"),
             cluster: self.cluster_name.clone(),
             served_by: self.node.to_string(),
@@ -150,15 +136,8 @@ impl AppliedState {
             epoch: map.epoch.0,
             time_ms: map.time.0,
             age_ms: self.age_ms(),
-        }
-    }
-
-    /// The whole cluster in one document, for scripts.
-    pub(crate) fn status(&self) -> StatusJson {
-        StatusJson {
-            served: self.served_by(),
             health: self.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::of(&self.view.map)),
+            totals: TotalsJson::new(&ClusterTotals::of(map)),
             groups: GroupJson::all(&self.view),
             domains: DomainJson::all(&self.view, self.age_ms()),
             nodes: NodeJson::all(&self.view, self.age_ms()),

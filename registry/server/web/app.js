@@ -1,71 +1,50 @@
-// Chooses the page, refreshes it every two seconds, and says so when no server answers.
-//
-// A page is a function. It gets the overview and the rest of its path, asks for what else it needs, and returns the
-// function that draws it. An answer is dropped if the visitor has moved on meanwhile.
+// Asks for the status every two seconds and says so when no server answers. Chooses the view.
 
-import { loadClients } from "./clients.js";
-import { begin, onSession, signIn } from "./console.js";
-import { loadData } from "./data.js";
-import { loadDisks } from "./disks.js";
-import { byId, setAttribute, setText } from "./dom.js";
-import { loadEvents } from "./events.js";
+import { begin, signIn } from "./console.js";
+import { setAttribute, setText } from "./dom.js";
+import { showDisks } from "./disks.js";
 import { openDirectory } from "./files.js";
-import { loadGraphs } from "./graphs.js";
-import { loadGroups } from "./groups.js";
-import { loadHost, loadHosts } from "./hosts.js";
-import { loadOverview } from "./overview.js";
-import { request } from "./request.js";
-import { SEVERITIES, ago } from "./words.js";
+import { updateGraphs } from "./graphs.js";
+import { showGroups } from "./groups.js";
+import { showHealth, showTotals } from "./health.js";
+import { showProcesses } from "./processes.js";
+import { ago } from "./words.js";
+import { followWork } from "./work.js";
 
 const EVERY_MS = 2000;
+const TIMEOUT_MS = 5000;
 const LOST_AFTER_MS = 7000;
 const OLD_MS = 6000;
-const PAGES = { overview: loadOverview, hosts: loadHosts, host: loadHost, disks: loadDisks, metadata: loadGroups, graphs: loadGraphs, clients: loadClients, data: loadData, events: loadEvents };
+const byId = (id) => document.getElementById(id);
 
 let last = null;
 let lastAt = performance.now();
 let failure = null;
-let place = { view: null, rest: "" };
-// The place for which a request is under way. A slow server gets no second one.
-let loading = null;
 
-async function follow() {
+async function ask() {
   try {
-    last = await request("overview");
+    const answer = await fetch("/api/v1/status", { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
+    if (!answer.ok) throw new Error(`HTTP ${answer.status}`);
+    const status = await answer.json();
+    last = status;
     lastAt = performance.now();
     failure = null;
-    showHeader(last);
+    show(status);
   } catch (error) {
-    failure = error.message;
+    failure = String(error.message ?? error);
   }
   showContact();
-  if (!failure) refresh();
-  setTimeout(follow, EVERY_MS);
+  setTimeout(ask, EVERY_MS);
 }
 
-async function refresh() {
-  const asked = place;
-  if (!last || !Object.hasOwn(PAGES, asked.view) || loading === asked) return;
-  loading = asked;
-  try {
-    const draw = await PAGES[asked.view](last, asked.rest);
-    if (asked !== place) return;
-    byId(asked.view).hidden = false;
-    draw();
-    setText(byId("view-error"), "");
-  } catch (error) {
-    if (asked === place) setText(byId("view-error"), error.message);
-  } finally {
-    if (loading === asked) loading = null;
-  }
-}
-
-function showHeader({ cluster, version, health }) {
-  const [kind, word] = SEVERITIES[health.severity];
-  setText(byId("cluster"), cluster === "eggsfs" ? "" : cluster);
-  setText(byId("version"), `EggsFS ${version}`);
-  setAttribute(byId("severity"), "class", `badge ${kind}`);
-  setText(byId("severity"), `health: ${word}`);
+function show(status) {
+  setText(byId("cluster"), status.cluster);
+  setText(byId("version"), `EggsFS ${status.version}`);
+  showHealth(status.health);
+  showTotals(status);
+  showGroups(status.groups);
+  showDisks(status.domains);
+  showProcesses(status.nodes);
 }
 
 function showContact() {
@@ -87,37 +66,24 @@ function showContact() {
   }
 }
 
-function placeOf(hash) {
-  if (hash.startsWith("#/files")) return { view: "files", rest: hash.slice("#/files".length) };
-  const [, name, rest = ""] = hash.split("?")[0].split("/");
-  if (name === "hosts" && rest) return { view: "host", rest };
-  return { view: Object.hasOwn(PAGES, name) && name !== "host" ? name : "overview", rest: "" };
-}
-
-// The part of the address behind `#` is never sent to a server, so it may hold the code of a sign-in.
+// The part of the address behind `#` chooses the view; it is never sent to a server.
 function route() {
-  const { hash } = window.location;
-  if (hash.startsWith("#sign-in/")) {
+  const place = window.location.hash;
+  if (place.startsWith("#sign-in/")) {
     window.history.replaceState(null, "", "#/files/");
-    signIn(hash.slice("#sign-in/".length));
+    signIn(place.slice("#sign-in/".length));
   }
-  const before = place;
-  place = placeOf(window.location.hash);
-  if (before.view !== place.view || before.rest !== place.rest) {
-    for (const view of document.querySelectorAll(".view")) view.hidden = view.id !== "files" || place.view !== "files";
-    for (const link of document.querySelectorAll("nav a")) {
-      setAttribute(link, "aria-current", link.dataset.view.split(" ").includes(place.view) ? "page" : null);
-    }
-    setText(byId("view-error"), "");
-    window.scrollTo(0, 0);
+  const isFiles = window.location.hash.startsWith("#/files");
+  byId("overview").hidden = isFiles;
+  byId("files").hidden = !isFiles;
+  for (const [id, isCurrent] of [["to-overview", !isFiles], ["to-files", isFiles]]) {
+    setAttribute(byId(id), "aria-current", isCurrent ? "page" : null);
   }
-  if (place.view === "files") openDirectory(place.rest);
-  refresh();
+  if (isFiles) openDirectory(window.location.hash.slice("#/files".length));
 }
 
 setInterval(showContact, 1000);
 window.addEventListener("hashchange", route);
-byId("skip").addEventListener("click", () => byId("main").focus());
-onSession(refresh);
-begin().then(route);
-follow();
+begin().then(route).then(followWork);
+updateGraphs();
+ask();

@@ -5,7 +5,6 @@ mod expected;
 mod latencies;
 mod logs;
 mod run;
-mod survey;
 mod worker_pool;
 
 use std::collections::BTreeMap;

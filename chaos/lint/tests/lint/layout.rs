@@ -33,13 +33,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "eggs-host",
-        &[
-            "eggs-durable",
-            "eggs-proto",
-            "eggs-raft",
-            "eggs-cluster",
-            "eggs-rpc",
-        ],
+        &["eggs-durable", "eggs-proto", "eggs-raft", "eggs-cluster"],
     ),
     ("eggs-audit", &["eggs-proto"]),
     ("eggs-shard", &["eggs-proto", "eggs-machine", "eggs-audit"]),
@@ -74,7 +68,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("eggs-registry-state", &["eggs-proto", "eggs-machine"]),
-    ("eggs-console", &["eggs-proto", "eggs-client", "eggs-rpc"]),
+    ("eggs-console", &["eggs-proto", "eggs-client"]),
     (
         "eggs-registry-server",
         &[
@@ -141,7 +135,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-cli",
         &[
-            "eggs-shard",
             "eggs-proto",
             "eggs-rpc",
             "eggs-trace",

@@ -132,11 +132,6 @@ pub enum Operation {
     Report {
         forgotten: bool,
     },
-    /// Stores an extent of a file anew.
-    Convert {
-        file: usize,
-        which: u8,
-    },
     /// Rebuilds some blocks of a file.
     Heal {
         file: usize,
@@ -172,7 +167,7 @@ pub enum ContentWay {
     },
 }
 
-const KINDS: usize = 28;
+const KINDS: usize = 27;
 /// The two ways to publish and the four ways to commit count separately.
 pub const LABELS: usize = KINDS + 4;
 /// These operations are drawn more often: removing a directory rarely succeeds, and there are
@@ -284,10 +279,6 @@ impl Operation {
             20 => Self::Report {
                 forgotten: b % 3 == 0,
             },
-            35 => Self::Convert {
-                file: dir,
-                which: b,
-            },
             21 => Self::Heal {
                 file: dir,
                 which: b,
@@ -383,7 +374,6 @@ impl Operation {
             Self::ClearPolicy { .. } => "clear policy",
             Self::Report { .. } => "report",
             Self::Heal { .. } => "heal",
-            Self::Convert { .. } => "convert",
         }
     }
 }

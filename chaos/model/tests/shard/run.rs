@@ -2,7 +2,6 @@
 
 mod attributes;
 mod committing;
-mod converting;
 mod healing;
 mod transactions;
 mod writing;
@@ -192,7 +191,6 @@ impl Run {
             Operation::SetPolicy { dir, policy } => self.set_policy(self.dir(*dir), policy),
             Operation::ClearPolicy { dir, kind } => self.clear_policy(self.dir(*dir), *kind),
             Operation::Heal { file, which } => (self.heal(*file, *which), Ok(())),
-            Operation::Convert { file, which } => self.convert(*file, *which),
             Operation::Report { forgotten } => (self.report(*forgotten), Ok(())),
         }
     }
@@ -473,13 +471,7 @@ impl Run {
         let erased: Vec<_> = erased.collect();
         let blocks: BTreeSet<_> = erased.iter().map(|block| block.block).collect();
         assert_eq!(blocks, self.placed, "blocks leaked");
-        assert_eq!(
-            self.change(GarbageErased {
-                erased,
-                forwarded: None
-            }),
-            Ok(())
-        );
+        assert_eq!(self.change(GarbageErased { erased }), Ok(()));
         let usage = self.cluster.usage();
         assert_eq!(
             (usage.files, usage.directories, usage.transients),

@@ -25,7 +25,6 @@ impl Act {
                     block: self.some_garbage(dir).await?,
                     proof: MacTag([7; 16]),
                 }],
-                forwarded: None,
             }),
         };
         self.client.change(shard, change, deadline_us).await?;

@@ -44,7 +44,6 @@ impl World {
             | ShardQuery::VisitDirectories { .. }
             | ShardQuery::VisitFiles { .. }
             | ShardQuery::VisitGarbage { .. }
-            | ShardQuery::Owners { .. }
             | ShardQuery::FilesOnService { .. }
             | ShardQuery::Usage
             | ShardQuery::TestLock { .. }

@@ -26,7 +26,7 @@ impl World {
     pub(crate) fn watch_before(&mut self, id: GroupId, proposal: &Proposal) -> Before {
         let group = self.group(id);
         let mut before = Before {
-            log_time: group.clock().log_time,
+            log_time: group.log_time(),
             step: None,
             snapshot: None,
         };
@@ -55,9 +55,7 @@ impl World {
         before: &Before,
         reply: &[u8],
     ) {
-        let clock = self.group(id).clock();
-        let now = clock.log_time;
-        self.check_clocks(id);
+        let now = self.group(id).log_time();
         if let Some(request) = proposal.command.header.request
             && !self.is_first(id, request, reply)
         {
@@ -73,7 +71,7 @@ impl World {
         }
         match (&proposal.known, id.shard()) {
             (Known::Shard { change, .. }, Some(shard)) => {
-                self.watch_shard(shard, change, before, clock, reply);
+                self.watch_shard(shard, change, before, now, reply);
             }
             (Known::Cdc(command), _) => self.watch_transaction(command, before, reply),
             (Known::Registry(command), _) => self.watch_registry(command, reply),

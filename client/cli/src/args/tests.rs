@@ -44,7 +44,6 @@ fn help_mentions_every_verb() {
         "gc",
         "status",
         "meta",
-        "clock",
         "upgrade",
         "sign-in",
         "identity",

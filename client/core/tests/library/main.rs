@@ -14,7 +14,6 @@ mod appending;
 mod blocking;
 mod cache;
 mod content;
-mod converting;
 mod documented;
 mod failures;
 mod healing;

@@ -69,10 +69,6 @@ const CHANGES: &[(&str, Sender)] = &[
     ("SettleTrees", SHARD),
     ("AdvanceTime", COLLECTOR),
     ("AssignToHdd", COLLECTOR),
-    ("MarkBlocks", Library("damage/verify.rs")),
-    ("ConvertExtent", Library("write/convert.rs")),
-    ("RelinkExtent", Library("write/refill.rs")),
-    ("DiscardUnnamed", Other("`eggscli meta sweep`")),
     ("SetLocks", Library("namespace/locks.rs")),
     ("Commit", Library("write/commit.rs")),
     ("SaveDraft", Library("write/draft.rs")),
@@ -97,7 +93,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("VisitDirectories", COLLECTOR),
     ("VisitFiles", COLLECTOR),
     ("VisitGarbage", COLLECTOR),
-    ("FilesOnService", Library("damage/search.rs")),
+    ("FilesOnService", COLLECTOR),
     ("Usage", Library("namespace/statistics.rs")),
     ("Walk", Library("namespace/lookup.rs")),
     ("GetXattr", Library("namespace/xattr.rs")),
@@ -106,7 +102,6 @@ const QUERIES: &[(&str, Sender)] = &[
     ("Tree", Library("namespace/tree.rs")),
     ("AuditTrees", Library("fsck/audit_pass.rs")),
     ("TestLock", Library("namespace/locks.rs")),
-    ("Owners", Library("damage/search.rs")),
     ("DirectoryAtLevel", Library("namespace/directory.rs")),
 ];
 

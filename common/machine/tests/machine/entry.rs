@@ -35,7 +35,10 @@ fn command(now: u64, sequence: Option<u64>, body: u8) -> Command {
         sequence,
     });
     Command {
-        header: CommandHeader::at(Time(now), request),
+        header: CommandHeader {
+            now: Time(now),
+            request,
+        },
         body: vec![body],
     }
 }

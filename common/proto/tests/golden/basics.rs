@@ -28,13 +28,12 @@ fn files_and_policies() {
         "#]]
     );
     pin!(
-        BlockState[Pending, Stored, Missing, Damaged],
-        [BlockState::Pending, BlockState::Stored, BlockState::Missing, BlockState::Damaged],
+        BlockState[Pending, Stored, Missing],
+        [BlockState::Pending, BlockState::Stored, BlockState::Missing],
         expect![[r#"
             Pending 00
             Stored 01
             Missing 02
-            Damaged 03
         "#]]
     );
     pin!(

@@ -153,10 +153,6 @@ impl ReadIndexes {
                 | PeerResponse::HasLeader
                 | PeerResponse::Probe(_)
                 | PeerResponse::Reclaimed
-                | PeerResponse::Installing
-                | PeerResponse::Prove(_)
-                | PeerResponse::Proven
-                | PeerResponse::Forked
                 | PeerResponse::Digest(_),
             )
             | Err(_) => Err(ReadError::NotLeader {

@@ -6,7 +6,6 @@
 mod common;
 
 mod backup;
-mod catch_up;
 mod cluster;
 mod commit_index;
 mod follower_reads;
@@ -16,6 +15,4 @@ mod one_way;
 mod power_cut;
 mod quiesce;
 mod reclaim;
-mod refound;
-mod reset;
 mod scrub;

@@ -1,21 +1,28 @@
 //! Whether a restricted client may be connected.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use eggs_proto::{AdmissionVerdict, ClientIdentity};
+use eggs_proto::{AdmissionVerdict, ClientIdentity, Time};
 
 use super::ServerState;
 use super::policing::IdentityBuckets;
-use crate::{Handler, Peer, clock};
+use crate::{Handler, Peer};
 
 /// Time between two checks of an open connection.
 const CHECK: Duration = Duration::from_secs(1);
 
+fn now() -> Time {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    Time(since.map_or(0, |since| {
+        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+    }))
+}
+
 impl<H: Handler> ServerState<H> {
     /// Decides about an authenticated identity.
     pub(super) fn admission(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        if clock::date() >= identity.expires {
+        if now() >= identity.expires {
             return AdmissionVerdict::Expired;
         }
         self.handler.admit(identity)

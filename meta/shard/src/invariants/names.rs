@@ -71,12 +71,6 @@ impl AuditWalk<'_> {
             owned: true,
             collecting: false,
             lock: record.lock.map(|lock| lock.transaction),
-            reference: match record.target {
-                DentryTarget::Reference(_, reference) => Some(reference),
-                DentryTarget::Inode(_) | DentryTarget::Placeholder | DentryTarget::Writer(_) => {
-                    None
-                }
-            },
         });
         Ok(())
     }
@@ -106,7 +100,6 @@ impl AuditWalk<'_> {
             owned: record.owned,
             collecting: record.collecting,
             lock: None,
-            reference: record.reference,
         });
         Ok(())
     }

@@ -1,5 +1,4 @@
-//! Removes blocks with a proved erasure from the garbage, and forwards that are on disks. A repeat
-//! succeeds.
+//! Removes blocks with a proved erasure from the garbage. A repeat succeeds.
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{ErasedBlock, GarbageErased};
@@ -40,9 +39,6 @@ impl Operation for GarbageErased {
     }
 
     fn apply(self, state: &mut ShardState<'_>, proved: Vec<BlockFacts>) -> OpResult<()> {
-        if let Some(last) = self.forwarded {
-            state.forget_forwards(last)?;
-        }
         for facts in &proved {
             if planted(Bug::GarbageErasedForgotten) {
                 continue;
@@ -70,10 +66,7 @@ mod tests {
                 .sign(statement, &block.facts),
         };
         let erased = blocks.iter().map(proved).collect();
-        bench.serve(GarbageErased {
-            erased,
-            forwarded: None,
-        })
+        bench.serve(GarbageErased { erased })
     }
 
     #[test]
@@ -107,10 +100,7 @@ mod tests {
         };
         assert_eq!(bench.query(&query), Err(Refusal::Forbidden));
         let erased = Vec::new();
-        let refused = bench.change(GarbageErased {
-            erased,
-            forwarded: None,
-        });
+        let refused = bench.change(GarbageErased { erased });
         assert_eq!(refused, Err(Refusal::Forbidden));
     }
 }

@@ -81,16 +81,14 @@ impl Operation for ReleaseDentry {
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
                 dir.set(state, &self.name, stays.then_some(unlocked))?;
-                let now = state.follow_name(self.dir, &self.name)?;
                 let key = SnapshotKey {
                     hash: self.name.hash_in(self.dir),
                     name: self.name,
-                    created: now,
+                    created: state.now,
                 };
                 let snapshot = SnapshotRecord {
                     inode: file,
-                    removed: now,
-                    removed_steady: state.steady,
+                    removed: state.now,
                     owned: true,
                     collecting: false,
                     reference: None,

@@ -33,7 +33,6 @@ pub(crate) fn answer(
         let snapshot = Snapshot {
             key,
             removed: record.removed,
-            removed_steady: record.removed_steady,
             inode: record.inode,
             owned: record.owned,
             collecting: record.collecting,

@@ -5,7 +5,6 @@
 mod support;
 
 mod dashboard;
-mod fleet;
 mod http;
 mod lost;
 mod program;

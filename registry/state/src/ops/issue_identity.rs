@@ -9,7 +9,8 @@ use crate::record::ClientIdentityRecord;
 use crate::tables::{self, CLIENT_IDENTITIES};
 use crate::transaction::{CommandError, Transaction};
 
-/// How long an identity stays in the list after all its credentials have expired, in milliseconds.
+/// How long an identity stays in the list after all its credentials have expired, in milliseconds
+/// of log time.
 const KEPT_MS: u64 = 30 * 24 * 3600 * 1000;
 
 /// Notes the identity and chooses the serial number of the credential. Earlier credentials stay
@@ -25,8 +26,7 @@ pub(crate) fn issue_identity(
     let mut count = 0;
     let all = tables::list::<Checksum, ClientIdentityRecord>(tx.store, CLIENT_IDENTITIES)?;
     for (key, record) in all {
-        // By the date alone, a jump ahead and back would undo a revocation.
-        if record.expires_max.plus_ms(KEPT_MS) < tx.now && record.expires_steady < tx.steady {
+        if record.expires_max.plus_ms(KEPT_MS) < tx.now {
             tables::remove(tx.store, CLIENT_IDENTITIES, key);
         } else {
             count += 1;
@@ -58,7 +58,6 @@ pub(crate) fn issue_identity(
             valid_from,
         },
         expires_max,
-        expires_steady: tx.steady.plus_ms(expires_max.ms_since(tx.now)),
     };
     tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
     Ok(identity)

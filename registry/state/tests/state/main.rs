@@ -4,9 +4,6 @@
 
 mod support;
 
-mod copies;
-mod data;
-mod events;
 mod golden;
 mod health;
 mod health_page;
@@ -14,7 +11,6 @@ mod identities;
 mod members;
 mod properties;
 mod register;
-mod replicas;
 mod schemes;
 mod silence;
 mod slow;

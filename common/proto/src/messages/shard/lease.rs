@@ -37,7 +37,7 @@ pub struct LeasedName {
     pub name: Name,
     /// Its inode.
     pub inode: InodeId,
-    /// Creation time of the name.
+    /// Creation time of the name, in log time of the shard.
     pub created: Time,
 }
 

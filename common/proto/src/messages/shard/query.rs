@@ -167,9 +167,4 @@ pub enum ShardQuery {
         /// The lock that the client wants.
         wanted: super::LockRange,
     },
-    /// Where the names of a linked file or a draft are. → `Owners`
-    Owners {
-        /// The file.
-        file: InodeId,
-    },
 }

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 use super::arguments::SnapshotKey;
 use super::commit::CommittedFile;
-use super::damage::FileOwners;
 use super::draft::RecallId;
 use super::lease::Lease;
 use super::lock::LockRange;
@@ -57,7 +56,7 @@ pub enum ShardReply {
         transients: Vec<TransientInfo>,
         /// Whether there may be more.
         more: bool,
-        /// The shard's steady time, to compare the deadlines with.
+        /// The shard's log time, to compare the deadlines with.
         now: Time,
     },
     /// Inode ids.
@@ -73,9 +72,6 @@ pub enum ShardReply {
         blocks: Vec<GarbageBlock>,
         /// Whether there may be more.
         more: bool,
-        /// Forwards with their numbers, in order. The collector stores them on disks before it
-        /// erases a block. If not all of them fit into the reply, it has no blocks.
-        forwards: Vec<(crate::BlockId, crate::forward::ExtentForward)>,
     },
     /// Counters.
     Usage(Usage),
@@ -125,8 +121,6 @@ pub enum ShardReply {
     Recall(Option<RecallId>),
     /// The sizes of watched files.
     Watched(Vec<TreeReport>),
-    /// Where the names of a file are.
-    Owners(FileOwners),
 }
 
 variants! {
@@ -140,7 +134,6 @@ variants! {
     Directory(DirectoryInfo)
     Linked(NewDentry)
     LockConflict(Option<LockRange>)
-    Owners(FileOwners)
     Placed(Vec<PlacedBlock>)
     Progress(JobProgress)
     Reserved(Vec<(InodeId, Cookie)>)
@@ -180,7 +173,7 @@ pub struct StartedFile {
 pub struct NewDentry {
     /// What it stands for.
     pub inode: InodeId,
-    /// When it was made.
+    /// When it was made, in log time.
     pub created: Time,
 }
 
@@ -210,7 +203,7 @@ pub struct SharedExtents {
 pub struct Dentry {
     /// What it stands for.
     pub inode: InodeId,
-    /// When the name was given.
+    /// When the name was given, in log time of the shard.
     pub created: Time,
     /// Attributes, if the inode is on the same shard.
     pub attributes: Option<Attributes>,
@@ -247,10 +240,8 @@ pub struct DirectoryInfo {
 pub struct Snapshot {
     /// Its name.
     pub key: SnapshotKey,
-    /// The date at which it was removed or replaced.
+    /// When it was removed or replaced, in log time of the shard.
     pub removed: Time,
-    /// The steady time of the shard at that moment. Its age counts from here.
-    pub removed_steady: Time,
     /// What it stands for; `None` for the mark that a deletion leaves.
     pub inode: InodeId,
     /// Whether the inode goes when this snapshot goes.
@@ -266,7 +257,7 @@ pub struct Snapshot {
 pub struct TransientInfo {
     /// The file.
     pub file: InodeId,
-    /// Until when it may be finished, in steady time of its shard.
+    /// Until when it may be finished.
     pub deadline: Time,
     /// Bytes so far.
     pub size: u64,
@@ -316,16 +307,14 @@ pub struct Usage {
     pub physical_bytes: u64,
     /// Blocks waiting to be erased.
     pub garbage_blocks: u64,
-    /// The steady time of the shard, as its leader counts it.
+    /// Log time of the shard.
     pub now: Time,
-    /// The steady time of the last command. A new leader continues from here.
-    pub logged: Time,
-    /// Log time of the last accepted change.
+    /// Latest time of a change, for people.
     pub changed: FileTime,
 }
 
 impl Usage {
-    /// Log time of the last accepted change. It never decreases.
+    /// The log time of the latest change. Unlike `now` it is nobody's clock.
     pub fn log_time(&self) -> Time {
         Time(u64::try_from(self.changed.0 / 1_000_000).unwrap_or(0))
     }

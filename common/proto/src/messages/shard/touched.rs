@@ -96,10 +96,6 @@ impl Touched {
             | C::DropReference { .. }
             | C::ReportReferences { .. }
             | C::AssignToHdd(_)
-            | C::RelinkExtent(_)
-            | C::DiscardUnnamed(_)
-            | C::MarkBlocks(_)
-            | C::ConvertExtent(_)
             | C::SetLocks(_)
             | C::Commit(_)
             | C::SettleReferences { .. }

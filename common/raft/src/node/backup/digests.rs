@@ -3,7 +3,8 @@
 //!
 //! **Invariant:** the group only waits until the snapshot to read is taken, not for the digest.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -28,7 +29,7 @@ struct GroupDigest {
 #[derive(Default)]
 pub(crate) struct DigestStore {
     made: Mutex<BTreeMap<GroupId, GroupDigest>>,
-    running: Mutex<BTreeSet<(GroupId, u64)>>,
+    running: AtomicUsize,
 }
 
 impl DigestStore {
@@ -37,11 +38,6 @@ impl DigestStore {
         let made = self.made.lock();
         let made = made.get(&group)?;
         (made.id == id).then(|| made.digest.clone())
-    }
-
-    /// True while the digest for a system entry is being computed.
-    pub(crate) fn is_running(&self, group: GroupId, id: u64) -> bool {
-        self.running.lock().contains(&(group, id))
     }
 
     /// Duration of the group's last digest.
@@ -57,11 +53,9 @@ impl DigestStore {
         (group, index): (GroupId, u64),
         id: u64,
     ) {
-        {
-            let mut running = self.running.lock();
-            if running.len() >= AT_ONCE_MAX || !running.insert((group, id)) {
-                return;
-            }
+        if self.running.fetch_add(1, Ordering::Relaxed) >= AT_ONCE_MAX {
+            self.running.fetch_sub(1, Ordering::Relaxed);
+            return;
         }
         let (this, state) = (Arc::clone(self), Arc::clone(state));
         let (held, holds) = mpsc::sync_channel(1);
@@ -81,7 +75,7 @@ impl DigestStore {
                     tracing::warn!(%group, %fault, "cannot compute the digest of the state")
                 }
             }
-            this.running.lock().remove(&(group, id));
+            this.running.fetch_sub(1, Ordering::Relaxed);
         };
         #[cfg(feature = "sim")]
         let spawned: std::io::Result<()> = Ok(work());
@@ -93,7 +87,7 @@ impl DigestStore {
             // An error means that the thread has ended, so there is no snapshot to wait for.
             Ok(_) => drop(holds.recv()),
             Err(cause) => {
-                self.running.lock().remove(&(group, id));
+                self.running.fetch_sub(1, Ordering::Relaxed);
                 tracing::warn!(%group, %cause, "cannot start the thread of a digest");
             }
         }

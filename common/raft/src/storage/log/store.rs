@@ -16,7 +16,6 @@ use super::RecoveredLog;
 use super::batch::{Completion, LogChange, LogRecord, WriteJob};
 use super::db::{LogDb, QUEUE_BYTES_MAX};
 use super::keys;
-use super::marks::LogMarks;
 use super::tail::{LogTail, RecentEntry};
 use crate::storage::codec;
 use crate::types::{LogEntry, LogId, TypeConfig, Vote};
@@ -28,14 +27,11 @@ const REPLICATE_BYTES_MAX: usize = 1 << 20;
 /// One group's log. Clones share everything.
 #[derive(Clone)]
 pub(crate) struct GroupLog {
-    pub(super) db: Arc<LogDb>,
-    pub(super) group: GroupId,
-    pub(super) tail: Arc<LogTail>,
-    pub(super) marks: Arc<LogMarks>,
+    db: Arc<LogDb>,
+    group: GroupId,
+    tail: Arc<LogTail>,
     /// Approximate size of the records since the last purge, in bytes.
     bytes: Arc<AtomicU64>,
-    /// Approximate size of all records, in bytes.
-    size: Arc<AtomicU64>,
 }
 
 impl GroupLog {
@@ -45,8 +41,6 @@ impl GroupLog {
             group,
             tail: Arc::new(LogTail::new(group, &recovered)),
             bytes: Arc::new(AtomicU64::new(recovered.bytes)),
-            size: Arc::new(AtomicU64::new(recovered.bytes)),
-            marks: Arc::new(LogMarks::new(&recovered)),
         }
     }
 
@@ -65,16 +59,6 @@ impl GroupLog {
     /// Approximate size of the records since the last purge, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
-    }
-
-    /// Counts [`Self::bytes`] from zero, as a purge does.
-    pub(crate) fn restart_bytes(&self) {
-        self.bytes.store(0, Ordering::Relaxed);
-    }
-
-    /// Approximate size of all records, in bytes.
-    pub(crate) fn size(&self) -> u64 {
-        self.size.load(Ordering::Relaxed)
     }
 
     fn sender(&self) -> io::Result<mpsc::Sender<WriteJob>> {
@@ -168,7 +152,7 @@ impl GroupLog {
     }
 
     /// The entries of `start..end`, up to `bytes_max` bytes, but at least one if it exists.
-    pub(super) fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+    fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         let (start, end, recent) = self.read_recent(start, end);
         let mut found = Vec::new();
         let mut bytes = 0;
@@ -307,7 +291,6 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             return Ok(());
         };
         self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-        self.size.fetch_add(bytes as u64, Ordering::Relaxed);
         let wanted = u32::try_from(bytes.clamp(1, QUEUE_BYTES_MAX)).unwrap_or(u32::MAX);
         let permit = Arc::clone(&self.db.bytes)
             .acquire_many_owned(wanted)
@@ -367,12 +350,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
                 ends.hash = hash;
             }
         }
-        self.restart_bytes();
-        // The entries count as equally large.
-        let end = last.map_or(0, |id| id.index() + 1);
-        let before = end.saturating_sub(purged.map_or(0, |id| id.index() + 1));
-        let size = self.size() / before.max(1) * end.saturating_sub(index + 1);
-        self.size.store(size, Ordering::Relaxed);
+        self.bytes.store(0, Ordering::Relaxed);
         let value = keys::with_hash(hash, &codec::encode_log_id(&log_id));
         self.submit(LogChange::Purge { upto: index, value }, Completion::Ignored)
             .await

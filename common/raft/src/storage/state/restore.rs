@@ -127,7 +127,6 @@ impl GroupMachine {
                 SystemEntry::RestoreBegin { .. }
                 | SystemEntry::RestorePart { .. }
                 | SystemEntry::RestoreEnd { .. }
-                | SystemEntry::SkipIds { .. }
                 | SystemEntry::Digest { .. },
                 known,
             ) => Ok(known),
