@@ -90,7 +90,8 @@ impl World {
             sums.bytes += parts.map(|part| u128::from(part.size())).sum::<u128>();
             let query = ShardQuery::Stat { inode };
             if let Ok(ShardReply::Attributes(found)) = self.look(inode.shard(), &query) {
-                sums.physical_bytes += u128::from(found.physical_bytes);
+                let shared = self.oracle.shared.get(&inode).copied().unwrap_or(0);
+                sums.physical_bytes += u128::from(found.physical_bytes.saturating_sub(shared));
             }
         }
         sums
