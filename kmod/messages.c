@@ -329,7 +329,9 @@ static bool take_blocks(struct wire_extent_body_blocks *told, struct eggs_extent
 		wire_get_extent_block(&told->blocks.items, &block);
 		extent->blocks[i].block = block.block;
 		extent->blocks[i].service = block.service;
-		extent->blocks[i].stored = block.state.kind == wire_block_state_is_stored;
+		/* A damaged block may have intact pages, and each page is verified. */
+		extent->blocks[i].stored = block.state.kind == wire_block_state_is_stored ||
+					   block.state.kind == wire_block_state_is_damaged;
 	}
 	return true;
 }

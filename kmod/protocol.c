@@ -1208,6 +1208,8 @@ void wire_get_block_state(struct eggs_reader *r, struct wire_block_state *v)
 		break;
 	case wire_block_state_is_missing:
 		break;
+	case wire_block_state_is_damaged:
+		break;
 	default:
 		eggs_reader_fail(r);
 	}

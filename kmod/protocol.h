@@ -84,6 +84,19 @@ enum {
 	wire_registry_request_is_work = 27,
 	wire_registry_request_is_report_work = 28,
 	wire_registry_request_is_rate_share = 29,
+	wire_registry_request_is_describe = 30,
+	wire_registry_request_is_activity = 31,
+	wire_registry_request_is_report_replicas = 32,
+	wire_registry_request_is_position = 33,
+	wire_registry_request_is_claim_location = 34,
+	wire_registry_request_is_reviews = 35,
+	wire_registry_request_is_reviewed = 36,
+	wire_registry_request_is_last_known = 37,
+	wire_registry_request_is_note_recovery = 38,
+	wire_registry_request_is_lost_processes = 39,
+	wire_registry_request_is_data = 40,
+	wire_registry_request_is_note_data = 41,
+	wire_registry_request_is_clock = 42,
 };
 
 struct wire_registry_request {
@@ -127,6 +140,9 @@ enum {
 	wire_block_request_is_damaged = 6,
 	wire_block_request_is_read_known = 7,
 	wire_block_request_is_locate = 8,
+	wire_block_request_is_describe = 9,
+	wire_block_request_is_store_forwards = 10,
+	wire_block_request_is_read_forwards = 11,
 };
 
 struct wire_block_request {
@@ -306,6 +322,7 @@ enum {
 	wire_shard_query_is_audit_trees = 18,
 	wire_shard_query_is_directory_at_level = 19,
 	wire_shard_query_is_test_lock = 20,
+	wire_shard_query_is_owners = 21,
 };
 
 struct wire_shard_query {
@@ -866,6 +883,10 @@ enum {
 	wire_shard_change_is_end_draft = 55,
 	wire_shard_change_is_watch_files = 56,
 	wire_shard_change_is_settle_abandoned = 57,
+	wire_shard_change_is_convert_extent = 58,
+	wire_shard_change_is_mark_blocks = 59,
+	wire_shard_change_is_relink_extent = 60,
+	wire_shard_change_is_discard_unnamed = 61,
 };
 
 struct wire_shard_change {
@@ -1065,6 +1086,13 @@ enum {
 	wire_registry_reply_is_settings = 13,
 	wire_registry_reply_is_work = 14,
 	wire_registry_reply_is_rate_share = 15,
+	wire_registry_reply_is_position = 16,
+	wire_registry_reply_is_verdicts = 17,
+	wire_registry_reply_is_reviews = 18,
+	wire_registry_reply_is_last_known = 19,
+	wire_registry_reply_is_lost_processes = 20,
+	wire_registry_reply_is_data = 21,
+	wire_registry_reply_is_clock = 22,
 };
 
 struct wire_registry_reply {
@@ -1094,6 +1122,8 @@ enum {
 	wire_block_reply_is_noted = 5,
 	wire_block_reply_is_damaged = 6,
 	wire_block_reply_is_positions = 7,
+	wire_block_reply_is_described = 8,
+	wire_block_reply_is_forwards = 9,
 };
 
 struct wire_block_reply {
@@ -1154,6 +1184,7 @@ enum {
 	wire_block_state_is_pending = 0,
 	wire_block_state_is_stored = 1,
 	wire_block_state_is_missing = 2,
+	wire_block_state_is_damaged = 3,
 };
 
 struct wire_block_state {
@@ -1370,6 +1401,7 @@ enum {
 	wire_shard_reply_is_lock_conflict = 29,
 	wire_shard_reply_is_recall = 30,
 	wire_shard_reply_is_watched = 31,
+	wire_shard_reply_is_owners = 32,
 };
 
 struct wire_shard_reply {

@@ -117,10 +117,11 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     }
 
     async fn visit_directory(&mut self, dir: InodeId, now: Time) -> Result<(), ClientError> {
-        let Some(age_ms) = self.client.policies(dir).await?.age.hdd_after_ms else {
+        let age = self.client.policies(dir).await?.age;
+        if age.hdd_after_ms.is_none() {
             return Ok(());
-        };
-        let (newest, mut after) = (Time(now.0.saturating_sub(age_ms)).into(), None);
+        }
+        let mut after = None;
         loop {
             let page = self.client.list_with_attributes(dir, after, PAGE).await?;
             for file in page
@@ -129,9 +130,7 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 .filter_map(|entry| entry.dentry.attributes)
             {
                 let has_blocks = file.inode.kind() == InodeKind::File && file.physical_bytes > 0;
-                // Only a write sets both times. Either alone may change without new content.
-                let written = file.mtime.min(file.ctime).max(file.created);
-                if has_blocks && written <= newest {
+                if has_blocks && age.is_due(&file, now) {
                     let result = self.move_file(file.inode).await;
                     self.note(file.inode, result);
                 }

@@ -1,21 +1,23 @@
 //! The background loops besides collection: they heal, balance and scrub.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use eggs_client::Client;
-use eggs_proto::Feature;
+use eggs_proto::damage::DataNews;
+use eggs_proto::{Feature, ShardId};
 
 use crate::Args;
 use crate::ageing::AgeingRound;
 use crate::balance;
+use crate::census::Wakeups;
 use crate::control::WorkControl;
 use crate::heal;
-use crate::healer::RemoteHealCluster;
+use crate::healer::{RemoteHealCluster, ScrubCluster as _};
 use crate::metrics::{GcMetrics, timestamp};
 use crate::planning::RecentAttempts;
 use crate::position_file::PositionFile;
 use crate::reported;
-use crate::scrub::{ScrubPosition, bytes_from, scrub_batch};
+use crate::scrub::{ScrubPosition, ScrubStats, bytes_from, scrub_batch};
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -31,6 +33,7 @@ pub(crate) async fn heal_loop(
     args: &Args,
     work: &WorkControl,
     metrics: &GcMetrics,
+    wakeups: &Wakeups,
 ) {
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let patience = Duration::from_secs(args.heal_after_s);
@@ -57,7 +60,10 @@ pub(crate) async fn heal_loop(
             );
         }
         complained = stats.failures > 0;
-        tokio::time::sleep(stats.pause(interval)).await;
+        let pause = stats.pause(interval);
+        tokio::time::sleep(pause.min(interval)).await;
+        let rest = pause.saturating_sub(interval);
+        let _or_woken = tokio::time::timeout(rest, wakeups.repair.notified()).await;
     }
 }
 
@@ -66,6 +72,7 @@ pub(crate) async fn heal_reported_loop(
     args: &Args,
     work: &WorkControl,
     metrics: &GcMetrics,
+    wakeups: &Wakeups,
 ) {
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let interval = Duration::from_millis(args.report_interval_ms);
@@ -75,6 +82,7 @@ pub(crate) async fn heal_reported_loop(
         let stats = reported::round(&healer, &mut attempts, began.elapsed()).await;
         metrics.reported(&stats);
         if stats.damaged > 0 {
+            wakeups.census.notify_one();
             let (damaged, healed) = (stats.damaged, stats.healed.blocks);
             let failure = stats.healed.failure.as_deref().unwrap_or("none");
             tracing::info!(damaged, healed, failure, "looked at what readers reported");
@@ -127,6 +135,7 @@ pub(crate) async fn scrub_loop(
     args: &Args,
     work: &WorkControl,
     metrics: &GcMetrics,
+    wakeups: &Wakeups,
 ) {
     if args.scrub_mb_per_s == 0 {
         return;
@@ -139,14 +148,26 @@ pub(crate) async fn scrub_loop(
     let mut began = Instant::now();
     work.left.set(bytes_from(&healer, position).await);
     loop {
-        let count = |stats| metrics.scrubbed(&stats);
+        let count = |stats: ScrubStats| {
+            metrics.scrubbed(&stats);
+            if stats.damaged > 0 {
+                wakeups.census.notify_one();
+            }
+        };
+        let first = position.shard;
         if let Err(error) = scrub_batch(&healer, &mut position, work, &count).await {
             tracing::debug!(%error, "a part of the scrub failed; trying again");
             tokio::time::sleep(RETRY_PAUSE).await;
         }
+        let ended = ShardId::all().take(position.shard).skip(first);
+        report_scrubbed(
+            client,
+            ended.filter(|shard| healer.is_mine(*shard)).collect(),
+        )
+        .await;
         if position.is_end() {
             position = ScrubPosition {
-                finished: timestamp(SystemTime::now()),
+                finished: timestamp(),
                 ..ScrubPosition::default()
             };
             metrics.scrub_finished.set(position.finished);
@@ -159,5 +180,15 @@ pub(crate) async fn scrub_loop(
         } else {
             file.save(position);
         }
+    }
+}
+
+/// Tells the registry that the scrub has reached the end of these shards.
+async fn report_scrubbed(client: &Client, shards: Vec<ShardId>) {
+    while !shards.is_empty()
+        && let Err(error) = client.report_data(DataNews::Scrubbed(shards.clone())).await
+    {
+        tracing::debug!(%error, "the registry was not told of the scrub; trying again");
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

@@ -7,9 +7,11 @@ use bytes::Bytes;
 use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::forward::ExtentForward;
 use eggs_proto::shard::{ChangeRequest, GarbageBlock, ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{BlockServiceId, InodeId, MacTag, NodeId, ServiceState, ShardId};
 
+use crate::forwards;
 use crate::pass::unexpected_reply;
 use crate::planning::is_shard_of;
 
@@ -68,6 +70,13 @@ pub trait Cluster {
     /// Returns true if this collector works on a shard.
     fn is_mine(&self, shard: ShardId) -> bool;
 
+    /// Stores forwards of a shard durably on several disks.
+    fn store_forwards(
+        &self,
+        shard: ShardId,
+        forwards: &[ExtentForward],
+    ) -> impl Future<Output = Result<(), ClientError>>;
+
     /// Erases a block.
     fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> impl Future<Output = Erasure>;
 }
@@ -87,7 +96,7 @@ impl RemoteCluster {
 
     /// Returns true if the service probably answers. This includes disks that the operator has set
     /// aside, and recently seen decommissioned ones, which should end up empty.
-    fn may_answer(&self, service: BlockServiceId) -> bool {
+    pub fn may_answer(&self, service: BlockServiceId) -> bool {
         let map = self.client.map();
         map.service(service).is_some_and(|info| match info.state {
             ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => true,
@@ -118,6 +127,14 @@ impl Cluster for RemoteCluster {
 
     fn is_mine(&self, shard: ShardId) -> bool {
         is_shard_of(&self.client.map(), self.node, shard)
+    }
+
+    async fn store_forwards(
+        &self,
+        shard: ShardId,
+        forwards: &[ExtentForward],
+    ) -> Result<(), ClientError> {
+        forwards::store(&self.client, (shard.0.into(), forwards::COPIES), forwards).await
     }
 
     async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {

@@ -248,3 +248,36 @@ fn erased_blocks_of_replaced_content_are_no_damage() {
     assert_eq!(cluster.checked.borrow().len(), 1);
     assert_eq!(stats, ReportStats::default());
 }
+
+#[test]
+fn merged_blocks_are_erased_only_after_their_forward_is_stored() {
+    let cluster = TestCluster::new();
+    let file = cluster.write(ROOT, "f");
+    let size = run(extent_at(&cluster, file, 0)).unwrap().unwrap().size;
+    let change = ContentChange::Extend {
+        base: eggs_proto::ContentStamp {
+            version: file,
+            size,
+        },
+        start: 0,
+        content: content(cluster.store(ROOT)),
+    };
+    let commit = CommitContent {
+        file,
+        draft: None,
+        client: 7,
+        change,
+        mtime: None,
+    };
+    cluster.must(file.shard(), commit);
+    let collect = || run(pass::run(&cluster, &mut PassMemory::default())).stats;
+    cluster.forwards.replace(None);
+    assert_eq!((collect().failures, cluster.erased.borrow().len()), (1, 0));
+    cluster.forwards.replace(Some(Vec::new()));
+    assert_eq!(collect().blocks, 3);
+    // The shard has forgotten the forward, so further garbage does not bring it again.
+    cluster.begin(ROOT);
+    cluster.wait_ms(2 * eggs_proto::TRANSIENT_MS);
+    assert_eq!(collect().blocks, 3);
+    assert_eq!(cluster.forwards.take().map(|stored| stored.len()), Some(1));
+}

@@ -75,7 +75,7 @@ impl WorkControl {
         self.left.set(self.left.get().saturating_sub(done));
     }
 
-    fn is_paused(&self) -> bool {
+    pub(crate) fn is_paused(&self) -> bool {
         *self.paused.borrow()
     }
 
@@ -110,6 +110,7 @@ impl WorkControls {
                 WorkKind::Balance => args.balance_mb_per_s,
                 WorkKind::Scrub => args.scrub_mb_per_s,
                 WorkKind::Collect => 0,
+                WorkKind::Convert => crate::convert::CONVERT_MB_PER_S,
             })
         }))
     }
@@ -157,7 +158,9 @@ impl WorkControls {
         let is_repairing = repair.left > 0 && repair.bytes_per_second > 0;
         // Without collection, a disk would give away more and stay as full.
         let waits = is_repairing || self.of(WorkKind::Collect).is_paused();
-        self.of(WorkKind::Balance).gives_way.send_replace(waits);
+        for kind in [WorkKind::Balance, WorkKind::Convert] {
+            self.of(kind).gives_way.send_replace(waits);
+        }
     }
 
     fn obey(&self, all: &[WorkStatus]) {

@@ -1,4 +1,5 @@
-//! Erases garbage blocks at the block services and passes the proofs to the shard.
+//! Erases garbage blocks at the block services and passes the proofs to the shard. Before that, it
+//! stores the forwards of the shard on disks.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -38,17 +39,30 @@ pub(crate) async fn erase(
             after: memory.garbage_after,
             limit: PAGE,
         };
-        let ShardReply::Garbage { blocks, more } = cluster.query(shard, query).await? else {
+        let ShardReply::Garbage {
+            blocks,
+            more,
+            forwards,
+        } = cluster.query(shard, query).await?
+        else {
             return Err(unexpected_reply(shard));
         };
+        let forwarded = forwards.last().map(|(number, _)| *number);
+        if forwarded.is_some() {
+            let forwards: Vec<_> = forwards.into_iter().map(|(_, forward)| forward).collect();
+            cluster.store_forwards(shard, &forwards).await?;
+        }
         let last = blocks.last().map(|block| block.facts.block);
         let (erased, bytes) = erase_page(cluster, down, &blocks, stats).await;
-        if !erased.is_empty() {
+        if !erased.is_empty() || forwarded.is_some() {
             let count = erased.len() as u64;
-            let change = GarbageErased { erased };
+            let change = GarbageErased { erased, forwarded };
             cluster.change(shard, change).await?;
             stats.blocks += count;
             stats.bytes += bytes;
+        }
+        if forwarded.is_some() && last.is_none() {
+            continue; // the forwards have left no room for blocks
         }
         memory.garbage_after = last.filter(|_| more);
         if memory.garbage_after.is_none() {

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+pub(crate) use eggs_client::BlockCondition;
 use eggs_client::{Client, ClientError, Healed};
-use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
-use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::block::{BlockReply, BlockRequest, DamagedBlock};
+use eggs_proto::shard::{MarkBlocks, ShardQuery, ShardReply};
 use eggs_proto::{
     BlockId, BlockServiceId, ClusterMap, Extent, ExtentBlock, InodeId, NodeId, ShardId,
 };
@@ -18,17 +19,6 @@ use crate::planning::{HealTraffic, RepairShare, blocks_of, is_shard_of};
 
 /// Timeout of a request, long enough to read and write whole blocks.
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The condition of a block on its disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BlockCondition {
-    /// The block is intact.
-    Intact,
-    /// The block is missing, damaged or unreadable, or has other content.
-    Damaged,
-    /// The service could not check the block.
-    Unknown,
-}
 
 /// The interface of healing to the cluster.
 pub trait HealCluster {
@@ -67,6 +57,14 @@ pub(crate) trait ScrubCluster: HealCluster {
 
     /// Lets the block service read and verify a block.
     fn check(&self, block: &ExtentBlock, bytes: u64) -> impl Future<Output = BlockCondition>;
+
+    /// Records the results of checks in the metadata.
+    fn mark(&self, marks: MarkBlocks) -> impl Future<Output = Result<(), ClientError>>;
+
+    /// Returns false while the operator has paused this work. Damage is then only marked.
+    fn may_heal(&self) -> bool {
+        true
+    }
 
     /// Returns where blocks lie on their disk. Returns no positions if the service cannot tell.
     fn locate(
@@ -141,42 +139,15 @@ impl ScrubCluster for RemoteHealCluster<'_> {
     }
 
     async fn check(&self, block: &ExtentBlock, bytes: u64) -> BlockCondition {
-        let service = block.service;
-        let request = BlockRequest::Check {
-            service,
-            block: block.block,
-        };
-        match self
-            .client
-            .block_request(service, request, Bytes::new())
-            .await
-        {
-            Ok((BlockReply::Checked { checksum, size }, _))
-                if checksum == block.checksum && size == bytes =>
-            {
-                BlockCondition::Intact
-            }
-            Ok((BlockReply::Checked { .. }, _)) => BlockCondition::Damaged,
-            Err(ClientError::Block { refusal, .. }) => match refusal {
-                BlockRefusal::NotFound
-                | BlockRefusal::Damaged
-                | BlockRefusal::WasErased
-                | BlockRefusal::Unreadable => BlockCondition::Damaged,
-                BlockRefusal::WrongService
-                | BlockRefusal::BadCertificate
-                | BlockRefusal::Expired
-                | BlockRefusal::BadPayload
-                | BlockRefusal::BadRange
-                | BlockRefusal::NoSpace
-                | BlockRefusal::DiskFailed(_)
-                | BlockRefusal::Overloaded
-                | BlockRefusal::Forbidden
-                | BlockRefusal::Malformed
-                | BlockRefusal::Unsupported
-                | BlockRefusal::Denied(_) => BlockCondition::Unknown,
-            },
-            Ok(_) | Err(_) => BlockCondition::Unknown,
-        }
+        self.client.check_block(block, bytes).await
+    }
+
+    async fn mark(&self, marks: MarkBlocks) -> Result<(), ClientError> {
+        self.client.shard_change(marks.file.shard(), marks).await
+    }
+
+    fn may_heal(&self) -> bool {
+        !self.work.is_paused()
     }
 
     async fn locate(&self, service: BlockServiceId, blocks: Vec<BlockId>) -> Vec<u64> {

@@ -260,7 +260,21 @@ fn what_cannot_be_asked_is_no_damage_and_what_is_beyond_repair_is_said() {
         .extend(blocks.iter().map(|block| block.block));
     let found = scrub(&cluster);
     assert_eq!((found.damaged, found.healed.beyond), (3, 1));
-    assert_eq!(cluster.blocks(file), blocks);
+    let marked = |block: &ExtentBlock| ExtentBlock {
+        state: BlockState::Damaged,
+        ..*block
+    };
+    assert_eq!(
+        cluster.blocks(file),
+        Vec::from_iter(blocks.iter().map(marked))
+    );
+    assert_eq!(cluster.violations(), 0);
+
+    // Repair finds the marks without any report, for example after a cable is replaced.
+    assert_eq!(heal(&cluster).beyond, 1);
+    cluster.rotten.borrow_mut().clear();
+    assert_eq!(heal(&cluster).blocks, 3);
+    assert_eq!(heal(&cluster), HealStats::default());
 }
 
 #[test]

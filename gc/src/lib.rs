@@ -11,7 +11,9 @@
 //! Background loops heal blocks that are missing or on lost disks ([`heal`]), heal damage that
 //! clients reported ([`reported`]), and verify every block from time to time ([`scrub`]). Others
 //! even out the disks ([`balance`]) and move old files to HDD ([`ageing`]).
-//! Operators pause and throttle them all ([`control`]).
+//! On request, one stores old files as their policies say ([`convert`]).
+//! One more counts the damaged files for the health report ([`census`]).
+//! Operators pause and throttle the others ([`control`]).
 //!
 //! **Invariant:** every request may be repeated. So the collector can be killed at any point.
 //!
@@ -26,10 +28,13 @@ mod ageing;
 mod args;
 mod background;
 mod balance;
+mod census;
 mod cluster;
 mod control;
+mod convert;
 mod directories;
 mod drafts;
+mod forwards;
 mod garbage;
 mod heal;
 mod heal_limits;
@@ -39,6 +44,7 @@ mod pass;
 pub mod planning;
 mod position_file;
 mod reported;
+mod review;
 mod run;
 mod scrub;
 mod shard_visit;
@@ -58,6 +64,8 @@ pub use stats::PassStats;
 mod content_tests;
 #[cfg(test)]
 mod healing_tests;
+#[cfg(test)]
+mod review_tests;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]

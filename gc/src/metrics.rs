@@ -1,7 +1,5 @@
 //! Metrics of the garbage collector.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use eggs_obs::metric_table;
 use eggs_proto::work::{WorkKind, WorkProgress};
 
@@ -69,7 +67,7 @@ impl GcMetrics {
         self.beyond.set(gauge(stats.beyond));
     }
 
-    fn count_healed(&self, stats: &HealStats) {
+    pub(crate) fn count_healed(&self, stats: &HealStats) {
         self.healed_blocks.inc_by(stats.blocks);
         self.healed_bytes.inc_by(stats.bytes);
         self.heal_failures.inc_by(stats.failures);
@@ -103,13 +101,9 @@ impl GcMetrics {
     }
 }
 
-/// Seconds since 1970.
-pub(crate) fn timestamp(time: SystemTime) -> i64 {
-    gauge(
-        time.duration_since(UNIX_EPOCH)
-            .unwrap_or_default()
-            .as_secs(),
-    )
+/// The date of the cluster, in seconds since 1970.
+pub(crate) fn timestamp() -> i64 {
+    gauge(eggs_rpc::clock::date().0 / 1000)
 }
 
 fn gauge(count: u64) -> i64 {

@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use eggs_client::{ClientError, marks_for};
 use eggs_proto::block::DamagedBlock;
 use eggs_proto::{
-    BlockServiceId, BlockState, ClusterMap, ExtentBlock, ExtentBody, InodeId, NodeId, ServiceState,
+    BlockServiceId, ClusterMap, ExtentBlock, ExtentBody, InodeId, NodeId, Refusal, ServiceState,
 };
 use futures::{StreamExt, stream};
 
@@ -88,7 +89,8 @@ async fn heal_reported(healer: &impl ScrubCluster, reported: &ReportedExtent) ->
     heal_damaged(healer, reported.file, reported.offset, is_reported).await
 }
 
-/// Checks the suspected blocks of an extent as it is now, and heals the damaged ones.
+/// Checks the suspected blocks of an extent as it is now. Marks the damaged ones in the metadata,
+/// and heals them. If that fails, the next pass of repair finds the marks.
 pub(crate) async fn heal_damaged(
     healer: &impl ScrubCluster,
     file: InodeId,
@@ -103,19 +105,52 @@ pub(crate) async fn heal_damaged(
     let ExtentBody::Blocks { layout, blocks, .. } = &extent.body else {
         return stats;
     };
-    let mut damaged = Vec::new();
-    for (index, block) in (0u8..).zip(blocks) {
-        if block.state == BlockState::Stored
-            && is_suspect(block)
-            && healer.check(block, layout.block_bytes()).await == BlockCondition::Damaged
-        {
-            damaged.push(index);
+    let mut checked: Vec<_> = blocks
+        .iter()
+        .map(|block| (*block, BlockCondition::Unknown))
+        .collect();
+    let bytes = layout.block_bytes();
+    check_blocks(healer, &mut checked, bytes, &is_suspect).await;
+    let is_damaged = |(_, found): &(ExtentBlock, BlockCondition)| *found == BlockCondition::Damaged;
+    if !checked.iter().any(is_damaged) || is_outdated(healer, file, &extent).await {
+        return stats;
+    }
+    // The other blocks decide whether the file can still be read.
+    let map = healer.map();
+    let serves = |block: &ExtentBlock| {
+        map.service(block.service)
+            .is_some_and(|info| info.state.takes_reads())
+    };
+    check_blocks(healer, &mut checked, bytes, &|block| {
+        !is_suspect(block) && serves(block)
+    })
+    .await;
+    let numbered = (0u8..).zip(&checked).filter(|(_, one)| is_damaged(one));
+    let damaged: Vec<u8> = numbered.map(|(index, _)| index).collect();
+    stats.damaged = damaged.len() as u64;
+    if let Some(marks) = marks_for(file, offset, &checked) {
+        tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; healing them");
+        match healer.mark(marks).await {
+            // The file is being written, or has changed.
+            Ok(()) | Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)) => {}
+            Err(error) => stats.healed.fail(error),
         }
     }
-    if !damaged.is_empty() && !is_outdated(healer, file, &extent).await {
-        tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; healing them");
-        stats.damaged = damaged.len() as u64;
+    if healer.may_heal() {
         heal_blocks(healer, file, &extent, &damaged, &mut stats.healed).await;
     }
     stats
+}
+
+async fn check_blocks(
+    healer: &impl ScrubCluster,
+    blocks: &mut [(ExtentBlock, BlockCondition)],
+    bytes: u64,
+    is_wanted: &impl Fn(&ExtentBlock) -> bool,
+) {
+    for (block, found) in blocks {
+        if block.state.was_stored() && is_wanted(block) {
+            *found = healer.check(block, bytes).await;
+        }
+    }
 }

@@ -1,24 +1,31 @@
 //! Starts the process and runs it until shutdown.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::Context;
 use eggs_client::{Client, ClientConfig, ClientError};
-use eggs_cluster::{AnnounceEnd, ClusterClient, Condition, Member, announce};
+use eggs_cluster::{
+    AnnounceEnd, ClusterClient, Condition, Member, ProcessLocation, announce, location_of,
+};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
+use eggs_proto::founding::{Founding, FoundingRule};
 use eggs_proto::work::WorkKind;
-use eggs_rpc::{ClientLimits, Credentials, PeerRole};
+use eggs_rpc::{ClientLimits, Credentials, FoundingGate, PeerRole};
 use tokio_util::sync::CancellationToken;
 
 use crate::Args;
 use crate::background::{ageing_loop, balance_loop, heal_loop, heal_reported_loop, scrub_loop};
+use crate::census::{Wakeups, census_loop};
 use crate::cluster::RemoteCluster;
 use crate::control::{WorkControl, WorkControls};
+use crate::convert::convert_loop;
 use crate::drafts::draft_loop;
+use crate::forwards::hand_over_loop;
 use crate::metrics::{GcMetrics, timestamp};
 use crate::pass::{self, PassMemory, PassResult};
 use crate::planning::PassSchedule;
+use crate::review::review_loop;
 
 /// Time between attempts to connect to the registry.
 const CONNECT_PAUSE: Duration = Duration::from_millis(500);
@@ -49,7 +56,12 @@ async fn run(args: Args) -> anyhow::Result<()> {
         address: http.local_addr().to_string(),
         groups: Vec::new(),
         services: Vec::new(),
+        devices: Vec::new(),
         http: Some(http.local_addr()),
+        location: ProcessLocation {
+            directory: location_of(&args.dir).context("look at the directory of the process")?,
+            ..ProcessLocation::default()
+        },
     };
     tokio::spawn(http.run(routes(metrics, health.clone()), stop.clone()));
     let program = node.to_string();
@@ -60,36 +72,61 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let pace = PassSchedule {
         interval: Duration::from_millis(args.interval_ms),
     };
-    let work = async {
+    let work = async |config| {
         let client = connect(config).await?;
         health.set_ready();
         let remote = RemoteCluster::new(&client, node);
         let all = WorkControls::new(&args);
-        let [repair, balance, scrub, collect] = WorkKind::ALL.map(|kind| all.of(kind));
+        let [repair, balance, scrub, collect, convert] = WorkKind::ALL.map(|kind| all.of(kind));
+        let wakeups = Wakeups::default();
         tokio::join!(
             all.report_loop(&client, node, &table),
             collect.run(async || collect_loop(&remote, pace, collect, &table).await),
             draft_loop(&remote),
-            repair.run(async || heal_loop(&client, &args, repair, &table).await),
-            repair.run(async || heal_reported_loop(&client, &args, repair, &table).await),
+            hand_over_loop(&client, &remote),
+            convert.run(async || convert_loop(&client, &args, convert).await),
+            repair.run(async || heal_loop(&client, &args, repair, &table, &wakeups).await),
+            // Damage is marked and counted also while repair is paused.
+            heal_reported_loop(&client, &args, repair, &table, &wakeups),
+            Box::pin(census_loop(&client, &args, &wakeups)),
+            repair.run(async || Box::pin(review_loop(&client, &args, repair, &table)).await),
             balance.run(async || balance_loop(&client, &args, balance).await),
             balance.run(async || ageing_loop(&client, &args, balance).await),
-            scrub.run(async || scrub_loop(&client, &args, scrub, &table).await),
+            scrub.run(async || scrub_loop(&client, &args, scrub, &table, &wakeups).await),
         );
         Ok(())
     };
     let work = async {
         tokio::select! {
-            result = work => result,
+            result = in_each_founding(config, work) => result,
             end = announcing => match end {
                 AnnounceEnd::Stopped => Ok(()),
-                end @ AnnounceEnd::WrongLevel { .. } => Err(end.into()),
+                end @ (AnnounceEnd::WrongLevel { .. } | AnnounceEnd::Copy(_)) => Err(end.into()),
             },
         }
     };
     let result = Box::pin(until_stopped(&stop, work)).await;
     tracing::info!("stopped");
     result
+}
+
+/// Starts `work` again after each recovery, with new connections. What it has learned from a lost
+/// majority, such as certificates to erase blocks, can then reach no block server.
+async fn in_each_founding(
+    config: ClientConfig,
+    work: impl AsyncFn(ClientConfig) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let mut founding = Founding::default();
+    loop {
+        let gate = FoundingGate::in_memory(founding, FoundingRule::Bound { invited: None });
+        let mut config = config.clone();
+        config.credentials = config.credentials.behind(&gate);
+        founding = tokio::select! {
+            biased;
+            newer = gate.superseded() => newer,
+            result = work(config) => return result,
+        };
+    }
 }
 
 /// Stops `work` at any point. This is safe because every request may be repeated.
@@ -142,7 +179,7 @@ async fn collect_loop(
         work.left.set(stats.blocks_left);
         metrics.pass_seconds.observe(facts.took.as_secs_f64());
         if is_complete {
-            metrics.last_pass.set(timestamp(SystemTime::now()));
+            metrics.last_pass.set(timestamp());
         }
         if stats.is_productive() {
             tracing::info!(

@@ -20,25 +20,22 @@ pub(crate) async fn usage(cluster: &impl Cluster, shard: ShardId) -> Result<Usag
     }
 }
 
-/// Returns the shard's log time, which determines ages: the clock of a leader may be wrong. Log
-/// time stands still on an idle shard. So this advances it when a snapshot is due by the leader's
-/// clock.
-async fn log_time(
+/// Returns the steady time that the shard has logged, which determines ages. It stands still on an
+/// idle shard, so this advances it when needed.
+async fn logged_time(
     cluster: &impl Cluster,
     shard: ShardId,
     known: &Usage,
     memory: &mut ShardMemory,
 ) -> Result<Time, ClientError> {
-    let log = known.log_time();
-    let due = memory.next_snapshot;
-    if !due.is_some_and(|due| log < due && due <= known.now) {
-        return Ok(log);
+    if !memory.wants_time_logged(known) {
+        return Ok(known.logged);
     }
     cluster.change(shard, AdvanceTime).await?;
     let advanced = usage(cluster, shard).await?;
     // The collector's own change is no reason for another visit.
     memory.changed = Some(advanced.changed);
-    Ok(advanced.log_time())
+    Ok(advanced.logged)
 }
 
 /// The state that all visits of a pass share.
@@ -66,9 +63,9 @@ pub(crate) async fn visit<C: Cluster>(
     let result = async {
         if wanted.snapshots {
             let directories = &shared.directories;
-            let now = log_time(cluster, shard, usage, memory).await?;
+            let now = logged_time(cluster, shard, usage, memory).await?;
             snapshots::collect_due(cluster, directories, shard, now, memory, &mut stats).await?;
-            // This uses the leader's clock, because log time stands still on an idle shard.
+            // This uses the leader's clock, because logged time stands still on an idle shard.
             memory.walked = Some(usage.now);
         }
         if wanted.transients || stats.snapshots > 0 {

@@ -43,7 +43,7 @@ struct DirectoryResult {
     unfinished: bool,
 }
 
-/// Collects due snapshots in all directories of a shard. `now` is the shard's log time.
+/// Collects due snapshots in all directories of a shard. `now` is the shard's steady time.
 pub(crate) async fn collect_due(
     cluster: &impl Cluster,
     directories: &DirectoryCache,

@@ -9,6 +9,7 @@ use eggs_client::{ClientError, ExtentHealing, HealAction, HealEvent, Healed};
 use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
 use eggs_proto::block::{BlockRefusal, DamagedBlock};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::forward::ExtentForward;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     AbandonedStep, AddExtent, CertifyExtent, CreateDirectory, CreateFile, CreateTransient,
@@ -53,6 +54,8 @@ pub struct TestCluster {
     /// Shards that do not answer.
     pub lost: RefCell<BTreeSet<ShardId>>,
     pub erased: RefCell<BTreeSet<eggs_proto::BlockId>>,
+    /// The forwards on disks; `None` while no disk takes any.
+    pub forwards: RefCell<Option<Vec<ExtentForward>>>,
     pub queries: Cell<u64>,
     pub changes: Cell<u64>,
     /// The cluster map.
@@ -112,6 +115,7 @@ impl TestCluster {
             down: RefCell::default(),
             lost: RefCell::default(),
             erased: RefCell::default(),
+            forwards: RefCell::new(Some(Vec::new())),
             queries: Cell::default(),
             changes: Cell::default(),
             map: RefCell::new(map()),
@@ -181,13 +185,13 @@ impl TestCluster {
         let mut stores = self.stores.borrow_mut();
         let store = &mut stores[usize::from(shard.0)];
         let command = prepare(shard, store, &context, change).unwrap()?;
-        let header = CommandHeader {
-            now: self.now.get(),
-            request: Some(RequestId {
+        let header = CommandHeader::at(
+            self.now.get(),
+            Some(RequestId {
                 client: 1,
                 sequence,
             }),
-        };
+        );
         let body = encode(&command);
         let commands = vec![Command { header, body }];
         let applied = apply_entry(&ShardMachine { shard }, store, &Entry { commands }).unwrap();
@@ -633,9 +637,16 @@ impl ScrubCluster for TestCluster {
         }
     }
 
+    async fn mark(&self, marks: eggs_proto::shard::MarkBlocks) -> Result<(), ClientError> {
+        self.change(marks.file.shard(), marks).await
+    }
+
     /// These disks fill from their end.
     async fn locate(&self, _: BlockServiceId, blocks: Vec<eggs_proto::BlockId>) -> Vec<u64> {
-        blocks.iter().map(|block| !block.0).collect()
+        let absent = self.rotten.borrow();
+        let position =
+            |block: &eggs_proto::BlockId| if absent.contains(block) { 0 } else { !block.0 };
+        blocks.iter().map(position).collect()
     }
 
     async fn damaged(&self, service: BlockServiceId) -> Result<Vec<DamagedBlock>, ClientError> {
@@ -683,6 +694,14 @@ impl Cluster for TestCluster {
         }
         let action = ReleaseAction::SetAside { file };
         self.release(place.dir, &text, action, transaction);
+        Ok(())
+    }
+
+    async fn store_forwards(&self, _: ShardId, new: &[ExtentForward]) -> Result<(), ClientError> {
+        let what = "a disk".to_owned();
+        let mut stored = self.forwards.borrow_mut();
+        let stored = stored.as_mut().ok_or(ClientError::Deadline { what })?;
+        stored.extend_from_slice(new);
         Ok(())
     }
 

@@ -54,7 +54,7 @@ fn an_expired_transient_file_goes_with_its_blocks() {
     assert_eq!(cluster.usage(), empty());
 }
 
-/// Ages count in log time, so a leader's fast clock makes no snapshot due.
+/// Ages count in logged time, so a leader's fast clock makes no snapshot due.
 #[test]
 fn a_clock_that_is_ahead_takes_nothing_early() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());

@@ -14,16 +14,27 @@ groups:
   - name: eggsfs-data
     rules:
       - alert: EggsfsDataUnreadable
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="DATA_UNREADABLE"}) > 0 or max by (cluster) (eggs_gc_extents_beyond_repair) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"DATA_UNREADABLE|FILES_UNREADABLE"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: Parts of some files cannot be read.
-          cause: More disks are away than the files have parity blocks.
+          cause: More blocks are damaged or on silent disks than the files have parity.
           effect: Programs get I/O errors from these files. Nothing is lost if the disks return.
           command: eggscli status
-          advice: Start every process that it names. If the disks are lost, `eggscli fsck` lists the files.
+          advice: Start every process that it names. `eggscli gc damaged` lists the files; see [Damaged files](damaged-files.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdataunreadable
+      - alert: EggsfsFilesEndangered
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="FILES_ENDANGERED"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: For an hour, files have had less redundancy than their erasure scheme promises.
+          cause: Repair is slow or paused, or too few failure domains have room.
+          effect: These files survive fewer further failures.
+          command: eggscli gc damaged
+          advice: Its last lines say what to do; see [Damaged files](damaged-files.md).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsfilesendangered
       - alert: EggsfsDisksSilent
         expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="BLOCK_SERVICE_STALE"}) > 0
         for: 10m
@@ -35,6 +46,17 @@ groups:
           command: eggscli status
           advice: Start the process that it names. If a disk will not return, follow [Disks](disks.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskssilent
+      - alert: EggsfsDiskMixUp
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"COPY_REFUSED|DISK_MISSING|DISK_MOVED|DISK_ROLLED_BACK"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A disk or host was cloned, unmounted, moved or reset.
+          cause: A person or a hypervisor has changed it.
+          effect: Files may have less redundancy.
+          command: eggscli status
+          advice: Follow [Cloned, moved, reset and missing disks](copies.md).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsdiskmixup
       - alert: EggsfsRepairStalled
         expr: sum by (cluster) (eggs_gc_unhealed_blocks) > 0 and sum by (cluster) (increase(eggs_gc_healed_blocks_total[1h])) == 0
         for: 1h
@@ -83,27 +105,60 @@ groups:
   - name: eggsfs-metadata
     rules:
       - alert: EggsfsNoLeader
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"GROUP_WITHOUT_LEADER|GROUP_WITHOUT_QUORUM|GROUP_NOT_REGISTERED"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"GROUP_WITHOUT_LEADER|GROUP_WITHOUT_QUORUM|GROUP_NOT_REGISTERED|GROUP_STALLED"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Some metadata groups have no leader.
-          cause: The majority of their replicas is down, or these cannot reach each other.
+          summary: Some metadata groups have no working leader.
+          cause: The majority of their replicas is down or hangs, or these cannot reach each other.
           effect: Programs wait when they use files and directories of these groups.
           command: eggscli status
-          advice: Start the processes that it names. If their disks are lost, [restore a backup](backup.md).
+          advice: Start the processes that it names. If they are lost for good, [recover from the survivors](lost-quorum.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsnoleader
+      - alert: EggsfsBackupOld
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="BACKUP_OLD"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The metadata has had no backup for two days.
+          cause: The timer is off, or its backups fail.
+          effect: If all replicas were lost, all files since the last backup would be lost.
+          command: journalctl -u eggsfs-backup
+          advice: Remove the cause, and type `systemctl start eggsfs-backup`; see [Back up and restore](backup.md).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsbackupold
       - alert: EggsfsTooFewReplicas
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="GROUP_QUORUM_AT_RISK"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"GROUP_QUORUM_AT_RISK|GROUP_REPLICAS_LOST"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Metadata groups have only just a majority of their replicas.
-          cause: A metadata process is down.
+          cause: A metadata process is down, or is not replaced after [a recovery](lost-quorum.md).
           effect: Everything works until one more of these processes fails.
           command: eggscli status
           advice: Start the process that it names. If its host is gone for good, [replace it](deploy.md#when-a-host-is-gone-for-good).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfstoofewreplicas
+      - alert: EggsfsReplicaBehind
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"REPLICA_LAGGING|REPLICA_UNVERIFIED"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: A running metadata replica does not keep up.
+          cause: It gets a large state, or its disk or network is slow.
+          effect: Its groups tolerate one failure less.
+          command: eggscli status
+          advice: See [how a replica catches up](catch-up.md).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsreplicabehind
+      - alert: EggsfsReplicasDisagree
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"GROUP_FORKED|REPLICA_DIFFERS"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The replicas of a metadata group disagree.
+          cause: A host was reset to a snapshot, or a replica has wrong rows.
+          effect: Acknowledged changes may be missing.
+          command: eggscli status
+          advice: After a reset, [choose a history](reset-host.md#choose-a-history).
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsreplicasdisagree
       - alert: EggsfsReplicaRebuildSlow
         expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="REPLICA_REBUILDING"}) > 0
         for: 2h
@@ -231,12 +286,12 @@ groups:
           advice: Add disks, delete files, or [keep old versions for a shorter time](../use/policies.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsclusternearlyfull
       - alert: EggsfsClusterFull
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="CLUSTER_FULL"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"CLUSTER_FULL|WRITES_REFUSED"}) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: All disks of a class are full.
-          cause: Files and their old versions have grown.
+          summary: Writes are refused for lack of space.
+          cause: Files and their old versions have grown, or disks with space refuse blocks.
           effect: Writes fail with `ENOSPC`. Reading and deleting work.
           command: eggscli du /
           advice: Add disks, delete files, or [keep old versions for a shorter time](../use/policies.md).
@@ -277,6 +332,17 @@ groups:
           command: journalctl -u 'eggs*@*' --since today -g 'WARN|ERROR|Failed'
           advice: Type it on the host of the process that the label `node` names.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsprocessrestarts
+      - alert: EggsfsClockSkew
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="CLOCK_SKEW"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of a server differs by more than ten seconds from the date of the cluster.
+          cause: NTP does not run on its host, or on most hosts of the registry.
+          effect: The server uses the date of the cluster. Mounts on its host give files wrong dates.
+          command: eggscli clock status
+          advice: It names the processes. [Correct the clocks](clocks.md) of their hosts.
+          runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsclockskew
       - alert: EggsfsClockWrong
         expr: abs(eggs_process_clock_seconds - timestamp(eggs_process_clock_seconds)) > 10
         for: 5m
@@ -284,7 +350,7 @@ groups:
         annotations:
           summary: The clock of a host differs by more than ten seconds from that of Prometheus.
           cause: NTP does not run, or cannot reach its server.
-          effect: Beyond one minute, writes to the disks of this host fail.
+          effect: If most hosts of the registry are wrong, files get [wrong dates](clocks.md).
           command: timedatectl
           advice: Type it on the host that the label `instance` names. `systemctl restart systemd-timesyncd` often helps.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsclockwrong

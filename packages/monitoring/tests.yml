@@ -14,11 +14,19 @@ tests:
   - name: EggsfsDataUnreadable
     interval: 1m
     input_series:
-      - {series: 'eggs_gc_extents_beyond_repair{cluster="a"}', values: '0x4 3x9 0x9'}
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="FILES_UNREADABLE"}', values: '0x4 2x9 0x9'}
     promql_expr_test:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
         exp_samples: [{labels: '{alertname="EggsfsDataUnreadable"}', value: 9}]
+  - name: EggsfsFilesEndangered
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="FILES_ENDANGERED"}', values: '0x4 1x69 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 90m
+        exp_samples: [{labels: '{alertname="EggsfsFilesEndangered"}', value: 10}]
   - name: EggsfsDisksSilent
     interval: 1m
     input_series:
@@ -27,6 +35,14 @@ tests:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
         exp_samples: [{labels: '{alertname="EggsfsDisksSilent"}', value: 10}]
+  - name: EggsfsDiskMixUp
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="DISK_MISSING"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsDiskMixUp"}', value: 19}]
   - name: EggsfsRepairStalled
     interval: 1m
     input_series:
@@ -73,6 +89,14 @@ tests:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
         exp_samples: [{labels: '{alertname="EggsfsNoLeader"}', value: 9}]
+  - name: EggsfsBackupOld
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="BACKUP_OLD"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsBackupOld"}', value: 15}]
   - name: EggsfsTooFewReplicas
     interval: 1m
     input_series:
@@ -81,6 +105,22 @@ tests:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 40m
         exp_samples: [{labels: '{alertname="EggsfsTooFewReplicas"}', value: 5}]
+  - name: EggsfsReplicaBehind
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="REPLICA_LAGGING"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsReplicaBehind"}', value: 5}]
+  - name: EggsfsReplicasDisagree
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="GROUP_FORKED"}', values: '0x4 1x19 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsReplicasDisagree"}', value: 19}]
   - name: EggsfsReplicaRebuildSlow
     interval: 1m
     input_series:
@@ -235,6 +275,14 @@ tests:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 60m
         exp_samples: [{labels: '{alertname="EggsfsProcessRestarts"}', value: 19}]
+  - name: EggsfsClockSkew
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="CLOCK_SKEW"}', values: '0x4 1x14 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="EggsfsClockSkew"}', value: 10}]
   - name: EggsfsClockWrong
     interval: 1m
     input_series:

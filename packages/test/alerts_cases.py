@@ -96,7 +96,7 @@ def registries_leader_last():
     return sorted(REGISTRIES, key=lambda name: '\neggs_registry_is_leader 1' in registry_metrics(name))
 
 
-@fires('DisksSilent', 'ProcessDown', 'RepairStalled')
+@fires('DisksSilent', 'FilesEndangered', 'ProcessDown', 'RepairStalled')
 def host_down(cluster):
     """The file has a block in each failure domain, so the collector has no place for the lost ones."""
     with killed(cluster, 'blocks3'):
@@ -108,6 +108,15 @@ def three_hosts_down(cluster):
     # Direct reads do not wait for each other in the page cache.
     with killed(cluster, *BLOCKS[:3]), repeated('dd', f'if={cluster.mounted}/file', 'iflag=direct', 'bs=4M', 'count=1'):
         yield
+
+
+@fires('DiskMixUp')
+def disk_hidden(cluster):
+    """An empty file system hides the disk."""
+    disk = cluster.data / 'blocks3/flash0'
+    run('mount', '-t', 'tmpfs', 'tmpfs', disk)
+    yield
+    run('umount', disk)
 
 
 @fires('CollectorDown')
@@ -136,6 +145,14 @@ def replica_hangs(cluster):
     cluster.each('pause', 'shard1')
     yield
     cluster.each('resume', 'shard1')
+
+
+@fires('ReplicaBehind')
+def replica_disk_hangs(cluster):
+    cluster.set_faults('shard2', delay_us=30_000_000)
+    with repeated(cluster.eggscli, 'write', '/ahead{}', 'text'):
+        yield
+    cluster.set_faults('shard2')
 
 
 @fires('NoLeader')
@@ -243,11 +260,20 @@ def disk_slow(cluster):
             cluster.cli('disk', 'set', line.split()[0], 'active')
 
 
-@fires('ClockWrong')
+@fires('ClockWrong', 'ClockSkew')
 def clock_wrong(cluster):
     cluster.set_faults('blocks2', clock_ns=30 * 10**9)
     yield
     cluster.set_faults('blocks2')
+
+
+@fires('BackupOld')
+def backup_old(cluster):
+    """The registry, whose clocks give the date, takes note of a backup. Then three days pass for it."""
+    cluster.cli('meta', 'backup', cluster.directory / 'backup')
+    cluster.set_faults(*REGISTRIES, clock_ns=3 * 86400 * 10**9)
+    yield
+    cluster.set_faults(*REGISTRIES)
 
 
 @fires('ProcessRestarts')
@@ -258,7 +284,7 @@ def process_restarts(cluster):
     yield
 
 
-# The last case, because the rebuilt process gets a new name.
+# The last cases, because a rebuilt process gets a new name.
 @fires('ReplicaRebuildSlow')
 def rebuild_on_slow_disk(cluster):
     with killed(cluster, 'shard1'):
@@ -269,3 +295,24 @@ def rebuild_on_slow_disk(cluster):
     cluster.set_faults('shard1', delay_us=2_000_000)
     yield
     cluster.set_faults('shard1')
+
+
+@fires('ReplicasDisagree')
+def registry_forks(cluster):
+    """shuckle1 is reset, and elects a leader with the stale shuckle2."""
+    def wait_for_leader(*names):
+        wait_for('a leader', lambda: any('\neggs_registry_is_leader 1' in registry_metrics(name) for name in names), lasting_s=3)
+    data, snapshot = cluster.data / 'shuckle1', cluster.directory / 'snapshot'
+    cluster.each('kill', 'shuckle2')
+    with killed(cluster, 'shuckle1'):
+        shutil.copytree(data, snapshot)
+    wait_for_leader('shuckle0', 'shuckle1')
+    with killed(cluster, 'shuckle0'):
+        with killed(cluster, 'shuckle1'):
+            shutil.rmtree(data)
+            shutil.move(snapshot, data)
+        cluster.each('start', 'shuckle2')
+        wait_for_leader('shuckle1', 'shuckle2')
+    yield
+    with killed(cluster, 'shuckle0'):
+        (cluster.data / 'shuckle0/raft/reset').touch()

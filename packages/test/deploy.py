@@ -20,6 +20,7 @@ def follow_the_page(hosts):
     # One shell for all steps, so that variables live as long as they do for a reader.
     first.sh('\n'.join(f'echo "# {heading}" >&2\n{text}' for heading, text in steps.items()))
     told(f'the cluster of {PAGE.name} is mounted')
+    first.sh('systemctl is-active eggsfs-backup.timer; test -s /var/backups/eggsfs/images/000001')
 
     # Each host reads each file once, so that nothing comes from its own memory.
     early, late = write(first, 'early'), write(first, 'late')

@@ -94,13 +94,13 @@ sim: deps ## simulates whole clusters on all cores; ARGS="--minutes 60" searches
 	$(BIN)/eggs-sim $(ARGS)
 
 CHAOS_SECONDS ?= 60
-CHAOS_NEMESES := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,clients,power,replace,members,lost,all
+CHAOS_NEMESES := none,kill,pause,hunt,roll,rot,partition,flaky,clock,full,slow,fsync,clients,power,replace,members,lost,behind,reset,copies,survivor,all
 CHAOS = $(BIN)/eggstests run --time $(CHAOS_SECONDS) --out chaos-results $(ARGS)
 chaos: tools ## runs real processes under every nemesis, and checks the histories; CHAOS_SECONDS=600 runs longer
 	$(CHAOS) --workload all --nemesis $(CHAOS_NEMESES)
 	$(if $(IS_ROOT),$(CHAOS) --workload all --nemesis packets,@$(call skip,needs root to lose packets))
 	$(CHAOS) --workload files --nemesis none,kill,rot,still,domains,filled
-	$(CHAOS) --workload versions --nemesis drain
+	$(CHAOS) --workload versions --nemesis drain,restore
 
 chaos-bugs: tools ## plants bugs in real processes, each of which `make chaos` must find
 	cargo run --release --locked -p eggs-harness --features bugs --bin eggsbugs -- $(ARGS)

@@ -3,16 +3,19 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use eggs_block_store::{Disk, DiskOptions, DiskUsage};
+use eggs_proto::activity::DiskDevice;
 use eggs_proto::registry::{DiskPace, ServiceRegistration, ServiceReport};
-use eggs_proto::{BlockServiceId, FailureDomainId, Time};
+use eggs_proto::{BlockServiceId, FailureDomainId};
 use parking_lot::Mutex;
 
 use crate::Args;
 use crate::damage_reports::DamageReports;
+use crate::devices::find_device;
+use crate::disk_claims::DiskStanding;
 use crate::disk_threads::{DiskThreads, WorkKind};
 use crate::known_disks::KnownDisks;
 use crate::latencies::{LatencyRecorder, TimedOperation};
@@ -26,6 +29,7 @@ const REPORT_AGE_MAX: Duration = Duration::from_secs(10);
 pub struct ServedDisk {
     /// The disk.
     pub disk: Disk,
+    pub(crate) standing: DiskStanding,
     pub(crate) pool: DiskThreads,
     pub(crate) latencies: LatencyRecorder,
     pub(crate) damage: DamageReports,
@@ -39,12 +43,6 @@ pub struct ServedDisk {
 pub struct ServedDisks {
     disks: Arc<BTreeMap<BlockServiceId, Arc<ServedDisk>>>,
     left_out: u64,
-}
-
-/// The wall clock of this machine.
-pub(crate) fn now() -> Time {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    Time(since.map_or(0, |since| since.as_millis() as u64))
 }
 
 impl ServedDisks {
@@ -99,6 +97,7 @@ impl ServedDisks {
             let (service, path) = (disk.service(), disk.path().to_owned());
             let pool = DiskThreads::new(thread_name(&path), QUEUE_MAX);
             let disk = ServedDisk {
+                standing: DiskStanding::new(&disk)?,
                 disk,
                 pool,
                 latencies: LatencyRecorder::new(),
@@ -121,9 +120,10 @@ impl ServedDisks {
         })
     }
 
-    /// The disk with this block service.
+    /// The disk with this block service, unless it is a copy.
     pub(crate) fn get(&self, service: BlockServiceId) -> Option<&Arc<ServedDisk>> {
-        self.disks.get(&service)
+        let served = self.disks.get(&service);
+        served.filter(|served| !served.standing.is_copy())
     }
 
     /// Number of disks that could not be opened.
@@ -146,6 +146,13 @@ impl ServedDisks {
                 class: label.class,
             })
             .collect()
+    }
+
+    /// The drives under the disks.
+    pub fn devices(&self) -> Vec<(BlockServiceId, DiskDevice)> {
+        let disks = self.all().map(|served| &served.disk);
+        let found = disks.map(|disk| (disk.service(), find_device(disk.path())));
+        found.collect()
     }
 
     /// The latest reports for the registry. Does not access the disks.
@@ -174,7 +181,7 @@ impl ServedDisks {
         for served in self.all() {
             let disk = served.clone();
             let _ = served.pool.submit(WorkKind::Background, move || {
-                disk.disk.sweep(now());
+                disk.disk.sweep(eggs_rpc::clock::earliest_date());
             });
         }
     }
@@ -182,6 +189,10 @@ impl ServedDisks {
 
 impl ServedDisk {
     fn look(&self) {
+        if !self.standing.inspect(&self.disk) {
+            *self.report.lock() = None;
+            return;
+        }
         // A failure was logged and counted. The report just ages.
         if let Ok(usage) = self.disk.usage() {
             let mut report = self.report.lock();

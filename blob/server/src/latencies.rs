@@ -7,6 +7,7 @@
 
 use std::time::{Duration, Instant};
 
+use eggs_proto::activity::{LATENCY_BUCKETS, latency_bucket};
 use eggs_proto::registry::Latency;
 use parking_lot::{Mutex, MutexGuard};
 
@@ -14,9 +15,6 @@ use parking_lot::{Mutex, MutexGuard};
 const SLOTS: usize = 6;
 /// Time that one histogram covers.
 const SLOT: Duration = Duration::from_secs(10);
-/// Buckets: four for each power of two from 1 µs on. The last one takes all longer times, from
-/// about half a minute.
-const BUCKETS: usize = 4 * 25;
 
 /// Kinds of operations with latencies of their own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,7 +69,7 @@ impl LatencyRecorder {
 
 #[derive(Debug)]
 struct LatencyWindow {
-    slots: [[u32; BUCKETS]; SLOTS],
+    slots: [[u32; LATENCY_BUCKETS]; SLOTS],
     /// Number of the newest histogram, counted from the start.
     turn: u64,
 }
@@ -79,7 +77,7 @@ struct LatencyWindow {
 impl Default for LatencyWindow {
     fn default() -> Self {
         Self {
-            slots: [[0; BUCKETS]; SLOTS],
+            slots: [[0; LATENCY_BUCKETS]; SLOTS],
             turn: 0,
         }
     }
@@ -90,59 +88,29 @@ impl LatencyWindow {
         self.advance(turn);
         let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
         let slot = (self.turn % SLOTS as u64) as usize;
-        let count = &mut self.slots[slot][bucket(micros)];
+        let count = &mut self.slots[slot][latency_bucket(micros)];
         *count = count.saturating_add(1);
     }
 
     fn latency(&mut self, turn: u64) -> Latency {
         self.advance(turn);
-        let mut counts = [0u64; BUCKETS];
+        let mut counts = [0u64; LATENCY_BUCKETS];
         for slot in &self.slots {
             for (sum, count) in counts.iter_mut().zip(slot) {
                 *sum += u64::from(*count);
             }
         }
-        let total: u64 = counts.iter().sum();
-        let percentile = |hundredths: u64| {
-            let rank = (total * hundredths).div_ceil(100);
-            let mut seen = 0;
-            let at = counts.iter().position(|count| {
-                seen += count;
-                seen >= rank.max(1)
-            });
-            at.map_or(0, upper_us)
-        };
-        Latency {
-            count: u32::try_from(total).unwrap_or(u32::MAX),
-            p50_us: percentile(50),
-            p95_us: percentile(95),
-            p99_us: percentile(99),
-        }
+        Latency::of_histogram(&counts)
     }
 
     /// Clears histograms that are too old.
     fn advance(&mut self, turn: u64) {
         let passed = turn.saturating_sub(self.turn).min(SLOTS as u64);
         for step in 0..passed {
-            self.slots[((turn - step) % SLOTS as u64) as usize] = [0; BUCKETS];
+            self.slots[((turn - step) % SLOTS as u64) as usize] = [0; LATENCY_BUCKETS];
         }
         self.turn = self.turn.max(turn);
     }
-}
-
-/// The bucket of a time: its power of two, and the next two bits.
-fn bucket(micros: u32) -> usize {
-    let value = micros.max(1);
-    let octave = value.ilog2();
-    let quarter = (u64::from(value) << 2 >> octave) & 3;
-    (octave as usize * 4 + quarter as usize).min(BUCKETS - 1)
-}
-
-/// The upper bound of a bucket, exclusive.
-fn upper_us(bucket: usize) -> u32 {
-    let (octave, quarter) = (bucket / 4, bucket as u64 % 4);
-    let upper = ((5 + quarter) << octave).div_ceil(4);
-    u32::try_from(upper).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]
@@ -151,25 +119,6 @@ mod tests {
 
     fn millis(ms: u64) -> Duration {
         Duration::from_millis(ms)
-    }
-
-    #[test]
-    fn buckets_follow_each_other_and_hold_what_they_say() {
-        let mut last = 0;
-        for micros in (1..40_000_000).step_by(997) {
-            let at = bucket(micros);
-            assert!(at >= last, "{micros}");
-            last = at;
-            if at < BUCKETS - 1 {
-                assert!(micros <= upper_us(at), "{micros} in bucket {at}");
-                assert!(
-                    upper_us(at) <= micros + micros / 4 + 2,
-                    "{micros}: {}",
-                    upper_us(at)
-                );
-            }
-        }
-        assert_eq!(bucket(u32::MAX), BUCKETS - 1);
     }
 
     #[test]

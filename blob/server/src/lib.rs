@@ -11,6 +11,8 @@
 
 mod args;
 mod damage_reports;
+mod devices;
+mod disk_claims;
 mod disk_threads;
 mod disks;
 mod known_disks;
@@ -22,6 +24,7 @@ mod queued_request;
 mod read;
 mod reports;
 mod run;
+mod search;
 mod service;
 
 pub use args::{Args, BadDisk, DiskArg};

@@ -51,7 +51,9 @@ pub(crate) fn receive(
 fn look(disk: &Disk, block: BlockId) -> CheckResult {
     match disk.check(block) {
         Ok(_) => CheckResult::Intact,
-        Err(StoreError::Io { .. } | StoreError::Fenced) => CheckResult::Unknown,
+        Err(StoreError::Io { .. } | StoreError::Fenced | StoreError::Missing) => {
+            CheckResult::Unknown
+        }
         Err(StoreError::Refused(refusal)) => match refusal {
             BlockRefusal::NotFound
             | BlockRefusal::WasErased

@@ -4,11 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use eggs_cluster::{AnnounceEnd, ClusterClient, Condition, Member, announce};
+use eggs_cluster::{
+    AnnounceEnd, ClusterClient, Condition, Member, ProcessLocation, announce, location_of,
+    report_activity,
+};
+use eggs_durable::replace_file;
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
+use eggs_proto::founding::FoundingRule;
 use eggs_proto::{NodeId, ProcessRole};
-use eggs_rpc::{Client, ClientLimits, Credentials, PeerRole, Server, ServerLimits};
+use eggs_rpc::{
+    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, PeerRole, Server, ServerLimits,
+};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -16,9 +23,9 @@ use crate::service::show;
 use crate::{Args, BlockMetrics, BlockService, ServedDisks, ServiceLimits, memory};
 
 /// Time between updates of the disks' reports.
-const LOOK: Duration = Duration::from_secs(2);
+const LOOK: Duration = Duration::from_secs(1);
 /// Updates per removal of expired tombstones.
-const LOOKS_PER_SWEEP: u32 = 15;
+const LOOKS_PER_SWEEP: u32 = 30;
 
 /// Runs the process until it is told to stop.
 pub fn main(args: Args) -> anyhow::Result<()> {
@@ -39,6 +46,9 @@ async fn run(args: Args) -> anyhow::Result<()> {
         Credentials::from_file(&args.secret_file, PeerRole::Server)?.encrypting(args.encryption);
     std::fs::create_dir_all(&args.dir)
         .with_context(|| format!("create directory {}", args.dir.display()))?;
+    // After a recovery, the collectors of the lost hosts can no longer connect.
+    let gate = FoundingGate::in_directory(&args.dir, FoundingRule::Follows, replace_file);
+    let credentials = credentials.behind(&gate.context("read the founding of the cluster")?);
     let disks = ServedDisks::open(&args)?;
     let metrics = Metrics::new("eggsblocks");
     let table = BlockMetrics::register(&metrics);
@@ -49,7 +59,9 @@ async fn run(args: Args) -> anyhow::Result<()> {
         payload_bytes_in_flight: own.request_bytes_max,
         ..ServerLimits::default()
     };
+    let meter = ActivityMeter::default();
     let server = Server::bind(args.listen, credentials.clone(), limits, service.clone())?
+        .metered(meter.clone())
         .encrypting(args.encryption.for_messages(eggs_proto::MessageKind::Block));
     let mut http_address = None;
     if let Some(address) = args.http {
@@ -63,7 +75,13 @@ async fn run(args: Args) -> anyhow::Result<()> {
         address: address.to_string(),
         groups: Vec::new(),
         services: disks.registrations(),
+        devices: disks.devices(),
         http: http_address,
+        location: ProcessLocation {
+            directory: location_of(&args.dir).context("look at the directory of the process")?,
+            listen: Some(server.local_addr()),
+            disks: Some(Arc::new(disks.clone())),
+        },
     };
     let rpc = Client::new(
         credentials,
@@ -77,6 +95,8 @@ async fn run(args: Args) -> anyhow::Result<()> {
     service.follow_level(move || cluster.map().level);
     let (cluster, stopped) = (registry.clone(), stop.clone());
     tokio::spawn(async move { cluster.keep_fresh(stopped).await });
+    let reporting = report_activity(registry.clone(), member.node, meter, stop.clone());
+    tokio::spawn(reporting);
     let reported = disks.clone();
     let condition = move || Condition {
         leads: Vec::new(),
@@ -94,14 +114,14 @@ async fn run(args: Args) -> anyhow::Result<()> {
     ended
 }
 
-/// Stops the process if the registry refuses its program.
+/// Stops the process if the registry refuses its program, or finds it to be a copy.
 async fn end_if_refused(
     announcing: JoinHandle<AnnounceEnd>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     match announcing.await.context("announce this process")? {
         AnnounceEnd::Stopped => Ok(()),
-        end @ AnnounceEnd::WrongLevel { .. } => {
+        end @ (AnnounceEnd::WrongLevel { .. } | AnnounceEnd::Copy(_)) => {
             stop.cancel();
             Err(end.into())
         }

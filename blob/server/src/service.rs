@@ -15,18 +15,17 @@ use eggs_proto::{
     Feature, FeatureLevel, LOCATE_BLOCKS_MAX, MessageKind, PAYLOAD_BYTES_MAX, Refusal,
     decode_request, encode,
 };
-use eggs_rpc::{Answer, Bulk, Handler, Peer, Request};
+use eggs_rpc::{Answer, Bulk, Handler, Peer, Request, clock};
 use eggs_trace::{OpenStep, TraceContext, name_request};
 use tokio::time::Instant;
 
 use crate::disk_threads::{Overloaded, WorkKind};
-use crate::disks::now;
 use crate::latencies::TimedOperation;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::reason;
 use crate::queued_request::QueuedRequest;
 use crate::read::PageRequest;
-use crate::{BlockMetrics, ServedDisks, reports};
+use crate::{BlockMetrics, ServedDisks, reports, search};
 
 /// Most bytes of repair that wait for a disk, or else one larger block. The rest of the memory for
 /// writes stays with clients.
@@ -215,7 +214,7 @@ impl BlockService {
                 let (service, block) = (facts.service, facts.block);
                 let served = self.disks.get(service).cloned();
                 let run = move |disk: &Disk| {
-                    let proof = disk.erase(&order, now())?;
+                    let proof = disk.erase(&order, clock::earliest_date())?;
                     if let Some(served) = served {
                         served.damage.erased(block);
                     }
@@ -248,21 +247,25 @@ impl BlockService {
                 after,
                 limit,
             } => {
-                if peer.role != PeerRole::Server {
-                    return Err(BlockRefusal::Forbidden);
-                }
-                let run = move |disk: &Disk| {
+                let job = move |disk: &Disk| {
                     let list = disk.list(after, limit)?;
                     let (blocks, more) = (list.blocks, list.more);
-                    Ok((BlockReply::Blocks { blocks, more }, Bulk::default()))
+                    Ok(BlockReply::Blocks { blocks, more })
                 };
-                self.run(DiskTask {
-                    service,
-                    work: WorkKind::Background,
-                    deadline,
-                    run,
-                })
-                .await
+                self.run_for_server(peer, (service, deadline), job).await
+            }
+            BlockRequest::Describe { service, blocks } => {
+                let job = move |disk: &Disk| search::describe(disk, &blocks);
+                self.run_for_server(peer, (service, deadline), job).await
+            }
+            BlockRequest::StoreForwards { service, forwards } => {
+                let job =
+                    move |disk: &Disk| disk.store_forwards(&forwards).map(|()| BlockReply::Noted);
+                self.run_for_server(peer, (service, deadline), job).await
+            }
+            BlockRequest::ReadForwards { service, from } => {
+                let job = move |disk: &Disk| search::read_forwards(disk, from);
+                self.run_for_server(peer, (service, deadline), job).await
             }
             BlockRequest::Locate { service, blocks } => {
                 self.locate(peer, service, blocks, deadline).await
@@ -333,13 +336,14 @@ impl BlockService {
         let of_repair = (work == WorkKind::Repair)
             .then(|| (self.repair_writing).try_take(service, bytes.min(REPAIR_WRITING_BYTES_MAX)))
             .transpose()?;
+        let date = clock::date_for_certificate(order.expiry, deadline).await;
         let level = self.level.get().map(|level| level()).unwrap_or_default();
         let run = move |disk: &Disk| {
             let _held_until_written = (share, of_repair);
             if level.permits(&Feature::PACKS) {
                 disk.allow_packs();
             }
-            let proof = disk.write(&order, &payload, now())?;
+            let proof = disk.write(&order, &payload, date)?;
             Ok((BlockReply::Written { proof }, Bulk::default()))
         };
         let answer = self
@@ -461,6 +465,8 @@ const fn kind(message: &BlockRequest) -> &'static str {
         BlockRequest::Check { .. } => "check",
         BlockRequest::List { .. } => "list",
         BlockRequest::Locate { .. } => "locate",
+        BlockRequest::Describe { .. } => "describe",
+        BlockRequest::StoreForwards { .. } | BlockRequest::ReadForwards { .. } => "forwards",
         BlockRequest::Report { .. } => "report",
         BlockRequest::Damaged { .. } => "damaged",
     }

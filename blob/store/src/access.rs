@@ -65,6 +65,7 @@ impl Disk {
         let file = match File::open(path) {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.refuse_if_missing()?;
                 return Err(BlockRefusal::NotFound.into());
             }
             Err(error) => return Err(self.failed("open a block file", error)),

@@ -33,7 +33,10 @@ impl Disk {
             StoreError::Io { source, .. } if is_medium_error(source) => {
                 BlockRefusal::Unreadable.into()
             }
-            StoreError::Io { .. } | StoreError::Refused(_) | StoreError::Fenced => error,
+            StoreError::Io { .. }
+            | StoreError::Refused(_)
+            | StoreError::Fenced
+            | StoreError::Missing => error,
         })
     }
 

@@ -12,10 +12,12 @@ use parking_lot::Mutex;
 use rustix::fs::{FlockOperation, flock};
 
 use crate::disk_errors::prevents_changes;
+use crate::forwards::OpenForwards;
 use crate::label::DiskLabel;
 use crate::open_blocks::OpenBlocks;
 use crate::packs::PackIndex;
 use crate::paths::{DiskPaths, SLOTS, slot_of};
+use crate::presence::DiskPresence;
 use crate::shared_sync::SharedSync;
 use crate::tombstones::TombstoneSet;
 use crate::usage::DiskCounters;
@@ -27,11 +29,13 @@ pub struct Disk {
     pub(crate) paths: DiskPaths,
     pub(crate) options: DiskOptions,
     pub(crate) label: DiskLabel,
+    pub(crate) presence: DiskPresence,
     pub(crate) counters: DiskCounters,
     pub(crate) tombstones: TombstoneSet,
     pub(crate) tombstone_sync: SharedSync,
     pub(crate) open: OpenBlocks,
     pub(crate) packs: PackIndex,
+    pub(crate) forwards: Mutex<Option<OpenForwards>>,
     /// Whether new blocks go into packs, once that is allowed.
     pub(crate) packing: OnceLock<bool>,
     slots: Vec<BlockDirectory>,
@@ -129,7 +133,9 @@ impl Disk {
         let slots = (0..SLOTS).map(|_| BlockDirectory::default());
         let mut disk = Self {
             packs: PackIndex::default(),
+            forwards: Mutex::default(),
             packing: OnceLock::new(),
+            presence: DiskPresence::open(&paths)?,
             counters: DiskCounters::scan(&paths)?,
             tombstones: TombstoneSet::load(&paths)?,
             tombstone_sync: SharedSync::default(),
@@ -178,6 +184,9 @@ impl Disk {
 
     /// Removes expired tombstones and returns their number.
     pub fn sweep(&self, now: Time) -> usize {
+        if self.refuse_if_missing().is_err() {
+            return 0;
+        }
         self.tombstones.sweep(&self.paths, now)
     }
 
@@ -185,11 +194,12 @@ impl Disk {
         &self.slots[slot_of(block)]
     }
 
-    pub(crate) fn refuse_if_fenced(&self) -> Result<(), StoreError> {
+    /// Fails if the disk is fenced or missing. Each change calls it before and after its work.
+    pub(crate) fn refuse_changes(&self) -> Result<(), StoreError> {
         if self.is_fenced() {
             return Err(StoreError::Fenced);
         }
-        Ok(())
+        self.refuse_if_missing()
     }
 
     /// Counts an I/O error.

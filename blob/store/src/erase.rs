@@ -34,7 +34,7 @@ impl Disk {
         if !self.label.key.verify(statement, facts, &order.certificate) {
             return Err(BlockRefusal::BadCertificate.into());
         }
-        self.refuse_if_fenced()?;
+        self.refuse_changes()?;
         // The tombstone comes first, so a crash never leaves an erased block without one.
         let buried = self
             .tombstones
@@ -56,7 +56,7 @@ impl Disk {
         if was_file || !was_packed {
             self.sync_slot(facts.block)?;
         }
-        self.refuse_if_fenced()?;
+        self.refuse_changes()?;
         Ok(self.label.key.sign(Statement::Erased, facts))
     }
 

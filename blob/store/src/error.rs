@@ -111,13 +111,18 @@ pub enum StoreError {
         "the disk is fenced because it failed to carry out a change; restart eggsblocks after checking the disk"
     )]
     Fenced,
+    /// The path of the disk no longer leads to it.
+    #[error("the disk is missing: it was unmounted, renamed, emptied or replaced")]
+    Missing,
 }
 
 impl From<StoreError> for BlockRefusal {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Refused(refusal) => refusal,
-            StoreError::Io { .. } | StoreError::Fenced => Self::DiskFailed(error.to_string()),
+            StoreError::Io { .. } | StoreError::Fenced | StoreError::Missing => {
+                Self::DiskFailed(error.to_string())
+            }
         }
     }
 }

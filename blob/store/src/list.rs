@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use eggs_proto::{BlockId, LIST_ENTRIES_MAX};
+use eggs_proto::{BlockId, LIST_BLOCKS_MAX};
 
 use crate::format::data_bytes;
 use crate::paths::{SLOTS, parse_block};
@@ -22,9 +22,9 @@ pub struct BlockList {
 }
 
 impl Disk {
-    /// Lists blocks after `after` in order of their ids, at most `limit` and [`LIST_ENTRIES_MAX`].
+    /// Lists blocks after `after` in order of their ids, at most `limit` and [`LIST_BLOCKS_MAX`].
     pub fn list(&self, after: Option<BlockId>, limit: u32) -> Result<BlockList, StoreError> {
-        let limit = limit.clamp(1, LIST_ENTRIES_MAX) as usize;
+        let limit = limit.clamp(1, LIST_BLOCKS_MAX) as usize;
         // The sizes of files are looked up at the end.
         let packed = self.packs.list(after, limit + 1).into_iter();
         let mut first: BTreeMap<_, _> = packed.map(|(block, size)| (block, Some(size))).collect();
@@ -43,6 +43,7 @@ impl Disk {
                 }
             }
         }
+        self.refuse_if_missing()?;
         let more = first.len() > limit;
         // Skips blocks that were erased after their name was read.
         let sizes = first.into_iter().take(limit).filter_map(|(block, packed)| {

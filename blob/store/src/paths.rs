@@ -2,8 +2,10 @@
 //!
 //! ```text
 //! label                 the identity of the disk
+//! mark                  random numbers that tell this state of the disk from older ones
 //! blocks/HH/BLOCK       block files, spread by a hash
 //! packs/NUMBER          packs of small blocks
+//! forwards/NUMBER       where content went that was encoded anew
 //! tmp/                  files being written; emptied at open
 //! gone/BLOCK-TIME       tombstones: the block may not be written again until the time
 //! ```
@@ -22,10 +24,12 @@ pub(crate) const SLOTS: usize = 256;
 pub(crate) struct DiskPaths {
     pub root: PathBuf,
     pub label: PathBuf,
+    pub mark: PathBuf,
     pub blocks: PathBuf,
     pub packs: PathBuf,
     pub tmp: PathBuf,
     pub gone: PathBuf,
+    pub forwards: PathBuf,
 }
 
 impl DiskPaths {
@@ -33,10 +37,12 @@ impl DiskPaths {
         Self {
             root: root.to_owned(),
             label: root.join("label"),
+            mark: root.join("mark"),
             blocks: root.join("blocks"),
             packs: root.join("packs"),
             tmp: root.join("tmp"),
             gone: root.join("gone"),
+            forwards: root.join("forwards"),
         }
     }
 
@@ -81,7 +87,7 @@ pub(crate) fn parse_tombstone(name: &str) -> Option<(BlockId, Time)> {
 }
 
 /// Accepts exactly 16 lower-case digits, as this program writes them.
-fn parse_hex(text: &str) -> Option<u64> {
+pub(crate) fn parse_hex(text: &str) -> Option<u64> {
     let value = u64::from_str_radix(text, 16).ok()?;
     (format!("{value:016x}") == text).then_some(value)
 }

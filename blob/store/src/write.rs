@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 
 use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
-use eggs_proto::{BlockFacts, BlockId, CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, MacTag, Statement, Time};
+use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time, is_certificate_valid};
 
 use crate::format::{file_bytes, is_block_size, trailer};
 use crate::paths::slot_of;
@@ -64,7 +64,7 @@ impl Disk {
         if checksum != facts.checksum {
             return Err(BlockRefusal::BadPayload.into());
         }
-        self.refuse_if_fenced()?;
+        self.refuse_changes()?;
         let found = self.stored_copy(facts)?;
         let is_packed = self.packs.find(facts.block).is_some();
         if is_packed || (found == StoredCopy::Missing && self.packs_new(facts.size)) {
@@ -79,7 +79,8 @@ impl Disk {
             self.publish(facts.block, &mut temporary, length)?;
             self.sync_slot(facts.block)?;
         }
-        self.refuse_if_fenced()?;
+        self.refuse_changes()?;
+        self.presence.note_write();
         Ok(self.label.key.sign(Statement::Written, facts))
     }
 
@@ -93,8 +94,7 @@ impl Disk {
         if !self.label.key.verify(statement, facts, &order.certificate) {
             return Err(BlockRefusal::BadCertificate.into());
         }
-        let latest = now.plus_ms(CERTIFICATE_MS + CLOCK_SKEW_MS_MAX);
-        if now > order.expiry || order.expiry > latest {
+        if !is_certificate_valid(order.expiry, now) {
             return Err(BlockRefusal::Expired.into());
         }
         if self.tombstones.contains(facts.block) {

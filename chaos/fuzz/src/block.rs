@@ -25,6 +25,9 @@ pub fn block(bytes: &[u8]) {
             | BlockRequest::Check { .. }
             | BlockRequest::List { .. }
             | BlockRequest::Locate { .. }
+            | BlockRequest::Describe { .. }
+            | BlockRequest::StoreForwards { .. }
+            | BlockRequest::ReadForwards { .. }
             | BlockRequest::Report { .. }
             | BlockRequest::Damaged { .. },
         )

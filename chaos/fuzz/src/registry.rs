@@ -3,8 +3,8 @@
 use eggs_proto::Time;
 use eggs_proto::registry::RegistryRequest;
 use eggs_registry_state::{
-    Beat, ClusterView, LatencyReport, Observation, Registration, RegistryCommand, RegistryMachine,
-    STALE_MS, SlowRules, health,
+    Beat, ClusterActivity, ClusterView, LatencyReport, Observation, Registration, RegistryCommand,
+    RegistryMachine, STALE_MS, SlowRules, health,
 };
 
 use crate::messages::{read, split};
@@ -46,13 +46,22 @@ fn command_of(
         | RegistryRequest::Keys
         | RegistryRequest::Health
         | RegistryRequest::Disks
+        | RegistryRequest::Reviews
         | RegistryRequest::Upgrade
         | RegistryRequest::Settings
+        | RegistryRequest::LastKnown
+        | RegistryRequest::LostProcesses
         | RegistryRequest::Work
+        | RegistryRequest::Data
+        | RegistryRequest::Position { .. }
         | RegistryRequest::ReportWork { .. }
+        | RegistryRequest::Clock { .. }
         | RegistryRequest::RateShare { .. }
         | RegistryRequest::Identities
         | RegistryRequest::RenewIdentity { .. } => None,
+        RegistryRequest::NoteRecovery { id, plan } => {
+            Some((Some(id), RegistryCommand::NoteRecovery(plan)))
+        }
         RegistryRequest::RegisterNode {
             id,
             node,
@@ -85,6 +94,15 @@ fn command_of(
                 beats,
             };
             Some((None, RegistryCommand::Observe(observation)))
+        }
+        RegistryRequest::Describe {
+            id,
+            node,
+            description,
+        } => Some((Some(id), RegistryCommand::Describe { node, description })),
+        RegistryRequest::Activity { node, report } => {
+            let sum = ClusterActivity::sum([(node, &report)]);
+            Some((None, RegistryCommand::NoteActivity(sum)))
         }
         RegistryRequest::Pace { node, disks } => {
             let (rules, timed) = (SlowRules::default(), vec![LatencyReport { node, disks }]);
@@ -127,8 +145,15 @@ fn command_of(
         RegistryRequest::RootSchemes { id, node, in_use } => {
             Some((Some(id), RegistryCommand::ReplaceSchemes { node, in_use }))
         }
+        RegistryRequest::NoteData { id, news } => Some((Some(id), RegistryCommand::NoteData(news))),
         RegistryRequest::SetQuota { id, dir, limits } => {
             Some((Some(id), RegistryCommand::SetQuota { dir, limits }))
+        }
+        RegistryRequest::ClaimLocation { id, claim } => {
+            Some((Some(id), RegistryCommand::ClaimLocation(claim)))
+        }
+        RegistryRequest::Reviewed { progress } => {
+            Some((None, RegistryCommand::NoteReview(progress)))
         }
         RegistryRequest::IssueIdentity { id, identity } => {
             Some((Some(id), RegistryCommand::IssueIdentity(identity)))
@@ -149,6 +174,9 @@ fn command_of(
         RegistryRequest::RaiseLevel { id, level } => {
             let version = "1".to_owned();
             Some((Some(id), RegistryCommand::RaiseLevel { level, version }))
+        }
+        RegistryRequest::ReportReplicas { node, report } => {
+            Some((None, RegistryCommand::NoteReplicas { node, report }))
         }
         RegistryRequest::Space { id, node, report } => {
             Some((Some(id), RegistryCommand::NoteSpace { node, report }))

@@ -18,10 +18,7 @@ impl FuzzedReplica {
         request: Option<RequestId>,
         body: Vec<u8>,
     ) -> Vec<u8> {
-        let header = CommandHeader {
-            now: self.now,
-            request,
-        };
+        let header = CommandHeader::at(self.now, request);
         let commands = vec![Command { header, body }];
         let mut applied = apply_entry(machine, &self.store, &Entry { commands })
             .expect("no command may stop a replica");

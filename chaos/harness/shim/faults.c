@@ -32,6 +32,7 @@ struct faults {
     int64_t sync_errno;   /* what fsync fails with; 0 if it works */
     int64_t write_errno;  /* what writes fail with; 0 if they work */
     int64_t delay_us;     /* how much longer each write and fsync takes */
+    int64_t steady_ns;    /* added to the raw monotonic clock */
 };
 
 static const volatile struct faults none;
@@ -64,8 +65,10 @@ static int is_wall(clockid_t clock) {
 int clock_gettime(clockid_t clock, struct timespec *now) {
     REAL(clock_gettime);
     int result = real(clock, now);
-    int64_t offset = faults->clock_ns;
-    if (result == 0 && offset != 0 && is_wall(clock)) {
+    int64_t offset = is_wall(clock) ? faults->clock_ns : 0;
+    if (clock == CLOCK_MONOTONIC_RAW)
+        offset = faults->steady_ns;
+    if (result == 0 && offset != 0) {
         int64_t ns = (int64_t)now->tv_sec * 1000000000 + now->tv_nsec + offset;
         now->tv_sec = ns / 1000000000;
         now->tv_nsec = ns % 1000000000;

@@ -1,4 +1,4 @@
-//! Reads the state of replicas with `eggscli meta`.
+//! Reads the state of replicas with `eggscli meta`, and destroys it.
 
 use anyhow::{Context, Result};
 use serde_json::Value;
@@ -27,4 +27,17 @@ pub fn votes(status: &Value, node: &str) -> usize {
         members.any(|member| member["node"] == node && member["votes"] == true)
     };
     groups.filter(with).count()
+}
+
+/// Stops a cluster, and removes the directories of all processes but those with disks.
+pub fn lose_all_metadata(cluster: &TestCluster) -> Result<()> {
+    cluster.eggsrun(&["stop"])?.ok()?;
+    for entry in std::fs::read_dir(cluster.dir().join("data")).context("list the data")? {
+        let entry = entry.context("list the data")?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if !name.starts_with("blocks") && !name.starts_with("spool") {
+            std::fs::remove_dir_all(entry.path()).context("lose a directory")?;
+        }
+    }
+    Ok(())
 }

@@ -1,6 +1,8 @@
 //! Changes of the content of linked files.
 
-use eggs_proto::{InodeId, InvalidArgument, PAGE_BYTES, Refusal, TAIL_BYTES_MAX};
+use std::collections::BTreeSet;
+
+use eggs_proto::{Checksum, InodeId, InvalidArgument, PAGE_BYTES, Refusal, TAIL_BYTES_MAX};
 
 use crate::{Entry, File, Model, OldVersion, Piece};
 
@@ -57,6 +59,42 @@ impl Model {
         self.scrap(new)?;
         self.files.insert(file, File::Linked(content));
         Ok(old)
+    }
+
+    /// The directories with a name of a file, or with an old version that owns it.
+    pub fn holders(&self, file: InodeId) -> BTreeSet<InodeId> {
+        let all = self.directories.iter();
+        all.filter(|(_, directory)| {
+            directory.entries.values().any(|inode| *inode == file)
+                || directory
+                    .old
+                    .iter()
+                    .any(|old| old.owned && old.inode == file)
+        })
+        .map(|(dir, _)| *dir)
+        .collect()
+    }
+
+    /// Gives a piece of a file of `dir` other blocks. `sharers` are all files with this piece, and
+    /// its offset in each. Those that belong to another directory keep the old blocks.
+    pub fn convert(
+        &mut self,
+        (dir, file): (InodeId, InodeId),
+        sharers: &[(InodeId, u64)],
+        new: &[Checksum],
+    ) {
+        for (sharer, offset) in sharers {
+            let follows = *sharer == file || self.holders(*sharer) == BTreeSet::from([dir]);
+            let (true, Ok(content)) = (follows, self.content(*sharer)) else {
+                continue;
+            };
+            let (front, mut back) = split(content, *offset);
+            if let Some(Piece::Blocks { checksums, .. }) = back.first_mut() {
+                *checksums = new.to_vec();
+            }
+            self.files
+                .insert(*sharer, File::Linked([front, back].concat()));
+        }
     }
 
     /// Returns true if this content becomes an old version in the directory.

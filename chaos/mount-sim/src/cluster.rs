@@ -118,10 +118,7 @@ impl SimShard {
             now: self.now,
         };
         let body = encode(&prepare(SHARD, &self.store, &context, change).expect(NO_FAULT)?);
-        let header = CommandHeader {
-            now: self.now,
-            request: Some(id),
-        };
+        let header = CommandHeader::at(self.now, Some(id));
         let entry = Entry {
             commands: vec![Command { header, body }],
         };

@@ -39,6 +39,7 @@ impl World {
         }
         let collector = NodeId::new(ProcessRole::Gc, 0);
         self.add_process(collector);
+        self.survey_clocks();
         self.after(1, Event::Elections);
         self.after(300_000, Event::Observations);
         self.after(SEARCH_INTERVAL.as_micros() as u64, Event::Look);
@@ -73,6 +74,8 @@ impl World {
             process.up = true;
             process.incarnation += 1;
             self.actions.push(Action::Serve(node));
+            let samples = self.clock_samples();
+            self.adopt_date(node, &samples);
         }
     }
 
@@ -96,8 +99,8 @@ impl World {
         self.network.heal();
         for process in self.processes.values_mut() {
             process.stalled_until_us = 0;
-            // Block services refuse writes if a shard's clock is more than a minute ahead.
             process.clock_offset_ms = 0;
+            process.clock_jump_ms = 0;
         }
         let nodes: Vec<NodeId> = self.processes.keys().copied().collect();
         nodes.into_iter().for_each(|node| self.start(node));

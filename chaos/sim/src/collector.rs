@@ -8,8 +8,9 @@ use eggs_gc::{Cluster, Erasure, PassMemory, PassResult};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::forward::ExtentForward;
 use eggs_proto::shard::{GarbageBlock, ShardChange, ShardQuery, ShardReply, Usage};
-use eggs_proto::{FileTime, GroupId, InodeId, MacTag, ShardId};
+use eggs_proto::{GroupId, InodeId, MacTag, ShardId};
 
 use crate::client::{Client, Failure};
 
@@ -76,7 +77,7 @@ impl Cluster for Simulated {
             && planted(Bug::SnapshotCollectedTooYoung)
         {
             // As if ages counted by a clock that is ahead.
-            usage.changed = FileTime::from(usage.now.plus_ms(3_600_000));
+            usage.logged = usage.now.plus_ms(3_600_000);
         }
         answer
     }
@@ -101,6 +102,21 @@ impl Cluster for Simulated {
         let operation = CdcOperation::SetAside { file, place };
         let answer = self.0.transact(operation, self.0.deadline(PATIENCE_S));
         answer.await.map(drop).map_err(error)
+    }
+
+    async fn store_forwards(&self, _: ShardId, new: &[ExtentForward]) -> Result<(), ClientError> {
+        let services: Vec<_> = self
+            .0
+            .sim
+            .with(|world| world.disks.keys().copied().collect());
+        for service in services {
+            let forwards = new.to_vec();
+            let request = BlockRequest::StoreForwards { service, forwards };
+            if self.0.block(service, request).await.is_ok() {
+                return Ok(());
+            }
+        }
+        Err(error(Failure::TooLate))
     }
 
     async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {

@@ -266,7 +266,7 @@ impl World {
         if !same && self.random.permille(500) {
             return;
         }
-        let now = self.clock(node);
+        let now = self.block_date(node, request);
         let Some(disk) = self.disks.get_mut(&service) else {
             return;
         };

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, FailureDomainId,
-    MacTag, NodeId, ServiceKey, Statement, Time,
+    BlockFacts, BlockId, BlockServiceId, CLOCK_SKEW_MS_MAX, FailureDomainId, MacTag, NodeId,
+    ServiceKey, Statement, Time, is_certificate_valid,
 };
 
 /// Capacity of a disk in bytes.
@@ -88,10 +88,13 @@ impl Disk {
                 }),
                 None => Err(BlockRefusal::NotFound),
             },
+            BlockRequest::StoreForwards { .. } => Ok(BlockReply::Noted),
             BlockRequest::Read { .. }
             | BlockRequest::ReadKnown { .. }
             | BlockRequest::List { .. }
             | BlockRequest::Locate { .. }
+            | BlockRequest::Describe { .. }
+            | BlockRequest::ReadForwards { .. }
             | BlockRequest::Report { .. }
             | BlockRequest::Damaged { .. } => Err(BlockRefusal::Forbidden),
         }
@@ -111,7 +114,7 @@ impl Disk {
         if !self.key.verify(statement, facts, certificate) {
             return Err(BlockRefusal::BadCertificate);
         }
-        if now > expiry || expiry > now.plus_ms(CERTIFICATE_MS + CLOCK_SKEW_MS_MAX) {
+        if !is_certificate_valid(expiry, now) {
             return Err(BlockRefusal::Expired);
         }
         if self.tombstones.contains_key(&facts.block) {

@@ -74,7 +74,7 @@ impl DriverShell {
                 return None;
             }
             let clocks = DriverClocks {
-                wall: world.clock(self.process),
+                group: world.clock(self.process, GroupId::CDC),
                 monotonic: Duration::from_micros(world.now_us),
             };
             let state = world.group(GroupId::CDC).known_to(self.process);

@@ -36,6 +36,7 @@ pub const EXPECTED: &[&str] = &[
     "accepted ClearPolicy",
     "accepted CollectSnapshot",
     "accepted Commit",
+    "accepted ConvertExtent",
     "accepted CreateDirectory",
     "accepted CreateFile",
     "accepted CreateTransient",
@@ -174,6 +175,7 @@ pub const EXPECTED: &[&str] = &[
     "cdc: UndeleteDirectory Refused NotFound",
     "cdc: an old step was reported again",
     "fault: ClockJump",
+    "all clocks jumped",
     "fault: Crash",
     "fault: CrashCoordinator",
     "fault: Cut",
@@ -215,6 +217,8 @@ pub const EXPECTED: &[&str] = &[
     "refused Commit: Denied",
     "refused Commit: Locked",
     "refused Commit: Unsupported",
+    "refused ConvertExtent: Changed",
+    "refused ConvertExtent: NotCertified",
     "refused CreateFile: Denied",
     "refused CreateFile: QuotaExceeded",
     "refused EndDraft: Exists",
@@ -431,9 +435,18 @@ pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
         "Repair",
         "nothing is ever damaged: fsck has tests of its own",
     ),
+    ("RelinkExtent", "no state goes back: meta/shard/src/relink"),
+    (
+        "DiscardUnnamed",
+        "no state goes back: meta/shard/src/relink",
+    ),
     (
         "AssignToHdd",
         "all disks are flash: a process test moves files",
+    ),
+    (
+        "MarkBlocks",
+        "no simulated collector scrubs: the tests of gc do",
     ),
 ];
 

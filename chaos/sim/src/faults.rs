@@ -11,8 +11,6 @@ use crate::plan::Fault;
 use crate::random::Random;
 use crate::world::{Event, Mend, World};
 
-/// Largest clock error of a block service. Two such errors stay within the allowed difference.
-const DISK_CLOCK_MS_MAX: u64 = 25_000;
 /// Number of disks that may lose blocks: the parity of all schemes in the simulation.
 const LOST_DISKS_MAX: usize = 2;
 
@@ -163,25 +161,6 @@ impl World {
         let side: BTreeSet<NodeId> = nodes.filter(|_| random.permille(share)).collect();
         self.network.cut(number, side, one_way);
         self.after(long_us, Event::Mend(Mend::Cut(number)));
-    }
-
-    fn jump(&mut self, random: &mut Random, clock_ms_max: u64) {
-        let nodes: Vec<NodeId> = self.processes.keys().copied().collect();
-        let Some(node) = random.pick(&nodes) else {
-            return;
-        };
-        let max = match node.role() {
-            ProcessRole::Blocks => DISK_CLOCK_MS_MAX.min(clock_ms_max),
-            ProcessRole::Registry
-            | ProcessRole::Shard
-            | ProcessRole::Cdc
-            | ProcessRole::Gc
-            | ProcessRole::Client => clock_ms_max,
-        };
-        let offset = random.below(2 * max) as i64 - max as i64;
-        if let Some(process) = self.processes.get_mut(&node) {
-            process.clock_offset_ms = offset;
-        }
     }
 
     /// Gives some groups another leader, while the old one still believes to lead.

@@ -13,12 +13,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use eggs_cdc::{CdcCommand, CdcMachine};
 use eggs_machine::{
-    AppliedEntry, Command, Entry, Fault, MemoryStore, StateMachine, StoreRead, StoredNumber, Table,
-    apply_entry, from_bytes,
+    AppliedEntry, Command, Entry, Fault, LogClock, MemoryStore, StateMachine, apply_entry,
 };
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::ShardChange;
-use eggs_proto::{GroupId, NodeId, ProcessRole, Time};
+use eggs_proto::{GroupId, NodeId, ProcessRole};
 use eggs_registry_state::{RegistryCommand, RegistryMachine};
 use eggs_shard::ShardMachine;
 
@@ -228,11 +227,9 @@ impl Group {
         Ok(self.behind == self.state)
     }
 
-    /// Log time of the last command.
-    pub fn log_time(&self) -> Time {
-        let stored = self.state.get(Table(0), b"last_time").ok().flatten();
-        let number = stored.and_then(|bytes| from_bytes::<StoredNumber>(&bytes).ok());
-        Time(number.unwrap_or_default().0)
+    /// The clocks as of the last command.
+    pub fn clock(&self) -> LogClock {
+        LogClock::read(&self.state).unwrap_or_default()
     }
 
     /// Adds a proposal. Returns a batch if one can be replicated now.

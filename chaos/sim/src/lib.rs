@@ -14,6 +14,7 @@
 
 mod announce;
 mod client;
+mod clocks;
 mod cluster;
 mod collector;
 mod commit;

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::clocks::DRIFT_MS_MAX;
 use crate::random::Random;
 
 /// Names of files and directories. There are few, so that operations conflict often.
@@ -78,6 +79,8 @@ pub enum Operation {
     Cheat,
     /// Rebuilds lost blocks of a file.
     Heal,
+    /// Stores an extent of a file anew, with the scheme of its directory.
+    Convert,
     /// Appends to a file, extends it or replaces its content.
     Edit,
     /// Saves a draft and ends it, while another client looks for its file.
@@ -135,7 +138,7 @@ pub struct Item {
 pub struct Plan {
     /// Items by time.
     pub items: Vec<Item>,
-    /// Largest clock error of shards and coordinator, in milliseconds.
+    /// Largest clock error, in milliseconds.
     pub clock_ms_max: u64,
     /// How long old versions are kept, in milliseconds.
     pub keep_ms: u64,
@@ -144,7 +147,7 @@ pub struct Plan {
     pub versions_count: bool,
 }
 
-const OPERATIONS: [(Operation, u64); 24] = [
+const OPERATIONS: [(Operation, u64); 25] = [
     (Operation::CreateFile, 14),
     (Operation::WriteFile, 12),
     (Operation::Symlink, 3),
@@ -165,6 +168,7 @@ const OPERATIONS: [(Operation, u64); 24] = [
     (Operation::Xattrs, 10),
     (Operation::Cheat, 2),
     (Operation::Heal, 6),
+    (Operation::Convert, 6),
     (Operation::Edit, 8),
     (Operation::Draft, 6),
     (Operation::Lock, 3),
@@ -196,7 +200,9 @@ impl Plan {
         let faults = prefer(&FAULTS.map(|(_, weight)| weight), &mut random);
         let operation_ms = random.pick(&[40, 60, 100, 200]).unwrap_or(100);
         let fault_ms = random.pick(&[700, 2_000, 6_000, 20_000]).unwrap_or(2_000);
-        let clock_ms_max = random.pick(&[1_000, 20_000, 240_000]).unwrap_or(1_000);
+        let clock_ms_max = random
+            .pick(&[1_000, DRIFT_MS_MAX, u64::MAX])
+            .unwrap_or(1_000);
         let keep_ms = random.pick(&[10_000, 30_000, 120_000]).unwrap_or(30_000);
         let versions_count = random.permille(350);
         let mut items = Vec::new();

@@ -71,7 +71,7 @@ impl World {
         let command = RegistryCommand::SetQuota { dir, limits };
         let node = NodeId::new(ProcessRole::Registry, 0);
         let header = CommandHeader {
-            now: self.clock(node),
+            clock: self.clock(node, GroupId::REGISTRY),
             request: None,
         };
         let body = encode(&command);
@@ -149,7 +149,7 @@ impl World {
     fn transaction_command(&mut self, command: CdcCommand) {
         let body = command.encode();
         let header = CommandHeader {
-            now: self.clock(NodeId::new(ProcessRole::Cdc, 0)),
+            clock: self.clock(NodeId::new(ProcessRole::Cdc, 0), GroupId::CDC),
             request: None,
         };
         let proposal = Proposal {
@@ -164,7 +164,7 @@ impl World {
     /// Applies a change at once.
     fn change_now(&mut self, shard: ShardId, id: RequestId, change: ShardChange) -> StepOutcome {
         let node = NodeId::new(ProcessRole::Shard, 0);
-        let now = self.clock(node);
+        let clock = self.clock(node, GroupId::of_shard(shard));
         let context = PrepareContext {
             map: &eggs_proto::ClusterMap::default(),
             keys: &|_| None,
@@ -172,7 +172,7 @@ impl World {
             shares: &eggs_shard::Shares::ALL_FULL,
             entropy: [0; 32],
             origin: PeerRole::Server,
-            now,
+            now: clock.date,
         };
         let group = GroupId::of_shard(shard);
         let state = &self.group(group).state;
@@ -181,7 +181,7 @@ impl World {
             return StepOutcome::Refused(Refusal::Unsupported);
         };
         let header = CommandHeader {
-            now,
+            clock,
             request: Some(id),
         };
         let proposal = Proposal {

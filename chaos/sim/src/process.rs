@@ -5,6 +5,8 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use eggs_cdc::DrivenTransactions;
+use eggs_machine::SteadyClock;
+use eggs_proto::clock::{HostClocks, KeptDate};
 use eggs_proto::{
     BlockServiceId, ClusterMap, GroupId, NodeId, RequestId, ServiceKey, ShardId, Time,
 };
@@ -31,8 +33,10 @@ pub struct Process {
     pub up: bool,
     /// How often it was started.
     pub incarnation: u64,
-    /// Clock error in milliseconds. It survives a restart.
+    /// Drift of the clock in milliseconds. It survives a restart.
     pub clock_offset_ms: i64,
+    /// Further error of the clock, if it was set to a wrong date.
+    pub clock_jump_ms: i64,
     /// The process does not run until this true time.
     pub stalled_until_us: u64,
     /// Memory of the process.
@@ -47,6 +51,10 @@ pub struct Memory {
     pub leads: BTreeMap<GroupId, Option<u64>>,
     /// Leases, recalls and waiting requests of shards.
     pub(crate) leaders: BTreeMap<ShardId, LeaderMemory>,
+    /// The date of the cluster.
+    pub date: KeptDate,
+    /// The steady time of the groups that it leads.
+    pub steady: BTreeMap<GroupId, SteadyClock>,
     /// Its copy of the cluster map.
     pub map: Arc<ClusterMap>,
     /// Its copy of the keys of block services.
@@ -75,15 +83,19 @@ impl Process {
             up: true,
             incarnation: 1,
             clock_offset_ms: 0,
+            clock_jump_ms: 0,
             stalled_until_us: 0,
             memory: Memory::default(),
         }
     }
 
-    /// The time that its clock shows.
-    pub fn clock(&self, now_us: u64) -> Time {
-        let now = (now_us / 1000).saturating_add_signed(self.clock_offset_ms);
-        Time(now)
+    /// The clocks of its host.
+    pub fn clocks(&self, now_us: u64) -> HostClocks {
+        let error_ms = self.clock_offset_ms + self.clock_jump_ms;
+        HostClocks {
+            wall: Time((now_us / 1000).saturating_add_signed(error_ms)),
+            monotonic: std::time::Duration::from_micros(now_us),
+        }
     }
 
     /// Whether it believes to lead a group.

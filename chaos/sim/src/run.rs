@@ -258,9 +258,10 @@ impl Run {
             What::Operate(operation) => {
                 let who = (item.dice % u64::from(3 * CLIENTS + 1) / 3) as usize;
                 let client = match operation {
-                    Operation::Meddle | Operation::SetService | Operation::Heal => {
-                        self.server.clone()
-                    }
+                    Operation::Meddle
+                    | Operation::SetService
+                    | Operation::Heal
+                    | Operation::Convert => self.server.clone(),
                     Operation::CreateFile
                     | Operation::WriteFile
                     | Operation::Symlink

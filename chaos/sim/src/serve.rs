@@ -8,9 +8,7 @@ use eggs_proto::cdc::CdcRequest;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{RegistryReply, RegistryRequest, SpaceLevel};
 use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
-use eggs_proto::{
-    CallError, CallResult, GroupId, NodeId, Refusal, RequestId, ShardId, Time, encode,
-};
+use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, RequestId, ShardId, encode};
 use eggs_registry_state::{Beat, ClusterView, Registration, RegistryCommand};
 use eggs_shard::leader::{Admission, admit};
 use eggs_shard::{PrepareContext, QueryContext, ShardCommand};
@@ -51,14 +49,6 @@ impl World {
         }
     }
 
-    /// The clock of a process.
-    pub(crate) fn clock(&self, node: NodeId) -> Time {
-        let process = self.processes.get(&node);
-        process.map_or(Time(self.now_us / 1000), |process| {
-            process.clock(self.now_us)
-        })
-    }
-
     /// Whether a process really leads a group and a majority can be reached, as a lease would tell.
     pub(crate) fn may_read(&self, node: NodeId, group: GroupId) -> bool {
         let Some(known) = self.groups.get(&group) else {
@@ -95,7 +85,7 @@ impl World {
     ) -> CallResult<Result<ShardReply, Refusal>> {
         let group = GroupId::of_shard(shard);
         self.require_majority(to, shard)?;
-        let now = self.clock(to);
+        let now = self.clock(to, group).steady;
         let Some(keys) = self.processes.get(&to).map(|p| p.memory.keys.clone()) else {
             return Err(CallError::NotHosted);
         };
@@ -152,8 +142,8 @@ impl World {
         } else {
             1
         };
-        let now = self.clock(to);
         let id = GroupId::of_shard(shard);
+        let now = self.clock(to, id).date;
         self.group(id);
         let Some(group) = self.groups.get_mut(&id) else {
             return Err(CallError::NotHosted);
@@ -211,7 +201,7 @@ impl World {
         waiter: Waiter,
     ) {
         let header = CommandHeader {
-            now: self.clock(to),
+            clock: self.clock(to, group),
             request,
         };
         let command = Command { header, body };
@@ -381,8 +371,17 @@ impl World {
                 }
                 return self.respond(to, caller, Response::Registry(Ok(RegistryReply::Done)));
             }
+            // Simulated processes and disks have no copies.
+            RegistryRequest::ClaimLocation { .. }
+            | RegistryRequest::Reviews
+            | RegistryRequest::Reviewed { .. } => {
+                let refused = Err(CallError::Refused(Refusal::Unsupported));
+                return self.respond(to, caller, Response::Registry(refused));
+            }
             // Nobody here measures time: disks answer at once.
-            RegistryRequest::Pace { .. } => {
+            RegistryRequest::Pace { .. }
+            | RegistryRequest::Describe { .. }
+            | RegistryRequest::Activity { .. } => {
                 return self.respond(to, caller, Response::Registry(Ok(RegistryReply::Done)));
             }
             RegistryRequest::Map { .. }
@@ -390,8 +389,16 @@ impl World {
             | RegistryRequest::Health
             | RegistryRequest::Upgrade
             | RegistryRequest::Settings
+            | RegistryRequest::LastKnown
+            | RegistryRequest::NoteRecovery { .. }
+            | RegistryRequest::LostProcesses
             | RegistryRequest::Work
+            | RegistryRequest::Data
+            | RegistryRequest::NoteData { .. }
+            | RegistryRequest::ReportReplicas { .. }
+            | RegistryRequest::Position { .. }
             | RegistryRequest::ReportWork { .. }
+            | RegistryRequest::Clock { .. }
             | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::RenewIdentity { .. }
@@ -421,6 +428,9 @@ impl World {
             RegistryRequest::Map { .. }
             | RegistryRequest::Health
             | RegistryRequest::RegisterNode { .. }
+            | RegistryRequest::ClaimLocation { .. }
+            | RegistryRequest::Reviews
+            | RegistryRequest::Reviewed { .. }
             | RegistryRequest::Heartbeat { .. }
             | RegistryRequest::SetServiceState { .. }
             | RegistryRequest::Claim { .. }
@@ -435,8 +445,16 @@ impl World {
             | RegistryRequest::Upgrade
             | RegistryRequest::RaiseLevel { .. }
             | RegistryRequest::Settings
+            | RegistryRequest::LastKnown
+            | RegistryRequest::NoteRecovery { .. }
+            | RegistryRequest::LostProcesses
             | RegistryRequest::Work
+            | RegistryRequest::Data
+            | RegistryRequest::NoteData { .. }
+            | RegistryRequest::ReportReplicas { .. }
+            | RegistryRequest::Position { .. }
             | RegistryRequest::ReportWork { .. }
+            | RegistryRequest::Clock { .. }
             | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::IssueIdentity { .. }
@@ -445,6 +463,8 @@ impl World {
             | RegistryRequest::RenewIdentity { .. }
             | RegistryRequest::MetricsAddress { .. }
             | RegistryRequest::Pace { .. }
+            | RegistryRequest::Describe { .. }
+            | RegistryRequest::Activity { .. }
             | RegistryRequest::Succeed { .. }
             | RegistryRequest::Disks => {
                 ClusterView::read(state).map(|view| RegistryReply::Map(view.map))
@@ -461,6 +481,9 @@ impl World {
             | BlockRequest::Check { service, .. }
             | BlockRequest::List { service, .. }
             | BlockRequest::Locate { service, .. }
+            | BlockRequest::Describe { service, .. }
+            | BlockRequest::StoreForwards { service, .. }
+            | BlockRequest::ReadForwards { service, .. }
             | BlockRequest::Report { service, .. }
             | BlockRequest::Damaged { service } => *service,
         };

@@ -51,7 +51,7 @@ impl Trace {
             Event::Planned(item) => (10, *item as u64, 0),
             Event::Mend(_) => (11, 0, 0),
             Event::Resume(node, shard, _) => (12, node.get(), shard.0.into()),
-            Event::Check => return,
+            Event::Check | Event::ClockSurveys => return,
         };
         self.mix(code);
         self.mix(a);

@@ -78,6 +78,8 @@ pub enum Event {
     Elections,
     /// Registry leaders propose observations, and servers fetch the map.
     Observations,
+    /// Processes ask the registry for the date.
+    ClockSurveys,
     /// Coordinator leaders look for transactions without a driver.
     Look,
     /// An item of the plan begins.
@@ -352,6 +354,7 @@ impl World {
             } => self.disk_done(service, (node, incarnation), caller, &request),
             Event::Elections => self.elections(),
             Event::Observations => self.observations(),
+            Event::ClockSurveys => self.survey_clocks(),
             Event::Look => self.look_for_transactions(),
             Event::Planned(item) => self.actions.push(Action::Operate(item)),
             Event::Mend(mend) => self.mend(&mend),

@@ -66,6 +66,9 @@ bugs! {
     reply_before_commit: ReplyBeforeCommit, 120;
     dedup_record_lost: DedupRecordLost, 120;
     time_runs_backwards: TimeRunsBackwards, 120;
+    steady_time_follows_date: SteadyTimeFollowsDate, 120;
+    latest_clock_wins: LatestClockWins, 120;
+    version_older_than_replaced: VersionOlderThanReplaced, 120;
     lock_leaked_on_abort: LockLeakedOnAbort, 120;
     rollback_with_wrong_creation_time: RollbackWithWrongCreationTime, 120;
     expired_transient_linkable: ExpiredTransientLinkable, 120;
@@ -108,6 +111,8 @@ bugs! {
     lease_not_awaited: LeaseNotAwaited, 120;
     draft_not_recalled: DraftNotRecalled, 120;
     shared_blocks_discarded: SharedBlocksDiscarded, 120;
+    outdated_conversion_accepted: OutdatedConversionAccepted, 120;
+    converted_space_not_counted: ConvertedSpaceNotCounted, 120;
     sharers_not_healed: SharersNotHealed, 120;
     unanswered_step_done: UnansweredStepDone, 120;
     lost_report_settled: LostReportSettled, 120;

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use eggs_client::{Client, ClientConfig, ReadCache, credentials};
+use eggs_cluster::ClusterClient;
 use eggs_proto::hello::Secret;
 use eggs_proto::sign_in::DashboardRole;
-use eggs_rpc::{Credentials, PeerRole};
+use eggs_rpc::{ClientLimits, Credentials, PeerRole};
 
 use crate::args::Args;
 use crate::failure::{ExitStatus, VerbFailure};
@@ -16,8 +17,8 @@ use crate::known_registry::KnownRegistry;
 /// Longest check whether any process listens.
 const PROBE: Duration = Duration::from_secs(2);
 
-/// Connects with the options of the command line.
-pub(crate) async fn connect(args: &Args) -> Result<Client, VerbFailure> {
+/// The addresses of the registry, and the credentials.
+fn entrance(args: &Args) -> Result<(Vec<SocketAddr>, Credentials), VerbFailure> {
     let mut registry = addresses(&args.registry)?;
     let credentials = credentials(args, &registry)?;
     let known = KnownRegistry::of(registry[0]);
@@ -26,6 +27,20 @@ pub(crate) async fn connect(args: &Args) -> Result<Client, VerbFailure> {
             registry.push(address);
         }
     }
+    Ok((registry, credentials))
+}
+
+/// Prepares requests to single processes, which need no leader of the registry.
+pub(crate) fn connect_without_leader(args: &Args) -> Result<ClusterClient, VerbFailure> {
+    let (registry, credentials) = entrance(args)?;
+    let rpc = eggs_rpc::Client::new(credentials, "eggscli", ClientLimits::default());
+    Ok(ClusterClient::new(rpc, registry))
+}
+
+/// Connects with the options of the command line.
+pub(crate) async fn connect(args: &Args) -> Result<Client, VerbFailure> {
+    let (registry, credentials) = entrance(args)?;
+    let known = KnownRegistry::of(registry[0]);
     let mut config = ClientConfig::new(registry, credentials, "eggscli");
     config.read_from = args.read_from;
     config.timeout = Duration::from_secs(args.timeout);

@@ -1,5 +1,6 @@
 //! The command line.
 
+mod clock;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,8 @@ use crate::format::size::{parse_count, parse_size};
 use crate::format::time::{PointInTime, parse_when};
 use crate::host_cluster::CLUSTER_FILE;
 use crate::meta::MetaVerb;
-pub use settings::{AuditVerb, GcVerb, LimitArguments};
+pub use clock::ClockVerb;
+pub use settings::{AuditVerb, ConvertArguments, GcVerb, LimitArguments};
 
 /// Works with the files of an EggsFS cluster.
 ///
@@ -129,6 +131,9 @@ impl Args {
         ) = &self.verb
         {
             return Some(cluster_secret_file);
+        }
+        if let CliVerb::Clock(verb) = &self.verb {
+            return verb.cluster_secret_file();
         }
         if let CliVerb::Upgrade(UpgradeVerb::Finish {
             cluster_secret_file,
@@ -439,6 +444,9 @@ pub enum CliVerb {
     Audit(AuditVerb),
     /// Show the cluster's health, processes and disks; exit code 4 unless it is healthy.
     Status,
+    /// Find wrong clocks, and repair the dates that they have left.
+    #[command(subcommand)]
+    Clock(ClockVerb),
     /// Follow an upgrade of the servers, and finish it.
     #[command(subcommand)]
     Upgrade(UpgradeVerb),
@@ -706,6 +714,8 @@ impl IdentityVerb {
 /// What to do with policies.
 #[derive(Debug, Subcommand)]
 pub enum PolicyVerb {
+    /// Show all policies that are set on any directory.
+    List,
     /// Show the policies that apply, and which are set on the directory itself.
     Get {
         /// The directory.

@@ -8,6 +8,7 @@ use eggs_client::{Client, ClientError, FollowLast, Resolved};
 use eggs_proto::{Name, NewAttributes};
 use rustix::fs::{FileType, Mode};
 
+use crate::args::{Args, CliVerb};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::OutputFormat;
 
@@ -22,7 +23,35 @@ pub(crate) struct VerbContext {
     pub(crate) cluster: Option<u64>,
 }
 
+impl Args {
+    /// Longest wait of `meta` for one group.
+    pub(crate) const fn patience(&self) -> Duration {
+        if let CliVerb::Meta { patience, .. } = &self.verb {
+            return Duration::from_secs(*patience);
+        }
+        Duration::ZERO
+    }
+}
+
 impl VerbContext {
+    /// The context of a command line.
+    pub(crate) fn of(args: &Args, client: Client, format: OutputFormat) -> Self {
+        let part_bytes = match args.verb {
+            CliVerb::Put {
+                part_size: Some(bytes),
+                ..
+            } => bytes,
+            _ => crate::upload_parts::PART_BYTES,
+        };
+        Self {
+            client,
+            format,
+            patience: args.patience(),
+            part_bytes,
+            cluster: crate::access::cluster(args),
+        }
+    }
+
     /// The cluster's name: 16 hexadecimal digits.
     pub(crate) fn cluster_name(&self) -> Result<String, VerbFailure> {
         let id = self.cluster.ok_or_else(crate::meta::needs_secret)?;

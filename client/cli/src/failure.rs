@@ -120,16 +120,21 @@ fn advice(error: &ClientError) -> &'static str {
             | Refusal::NoAttribute
             | Refusal::AttributesFull => "",
         },
-        ClientError::Unreachable { .. } | ClientError::Deadline { .. } => {
-            "; check --registry, and that its hosts run the registry: `pgrep -a eggsshuckle`"
+        ClientError::Unreachable { what, .. } | ClientError::Deadline { what } => {
+            if what.contains("registry") {
+                "; check --registry, and start the registry on its hosts: `systemctl start eggsshuckle@0`"
+            } else {
+                "; `eggscli status` shows which processes are down"
+            }
         }
         ClientError::Unauthorized { .. } => {
             "; --secret-file needs this cluster's secret, or a valid credential of an identity"
         }
-        ClientError::Block { .. }
-        | ClientError::TooFewBlocks { .. }
-        | ClientError::UnknownService(_)
-        | ClientError::Damaged { .. } => "; `eggscli status` shows which disks are missing",
+        ClientError::Block { .. } | ClientError::UnknownService(_) => {
+            "; `eggscli status` shows which disks are missing"
+        }
+        // The library names the next command.
+        ClientError::TooFewBlocks { .. } | ClientError::Damaged { .. } => "",
         ClientError::Protocol { .. } => "; use programs of one version",
         ClientError::TooManyLinks => "; a symlink on the way leads in circles",
         ClientError::Name(_) | ClientError::Closed(_) => "",

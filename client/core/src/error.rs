@@ -52,7 +52,9 @@ pub enum ClientError {
         what: String,
     },
     /// More pages are corrupt than parity can repair.
-    #[error("file {file} is damaged at byte {offset} beyond what parity can repair")]
+    #[error(
+        "file {file} is damaged at byte {offset} beyond what parity can repair; `eggscli gc damaged` lists such files"
+    )]
     Damaged {
         /// The file.
         file: InodeId,
@@ -61,7 +63,8 @@ pub enum ClientError {
     },
     /// Too few block services are reachable to read or write the extent.
     #[error(
-        "file {file} at byte {offset}: only {found} of the {needed} blocks needed are in reach"
+        "file {file} at byte {offset}: only {found} of the {needed} blocks needed are in reach; \
+         `eggscli status` shows the disks, and `eggscli gc damaged` the affected files"
     )]
     TooFewBlocks {
         /// The file.

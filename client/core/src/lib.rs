@@ -98,7 +98,9 @@ pub mod bugs;
 mod cache;
 mod client;
 mod config;
+mod convert;
 pub mod credentials;
+mod damage;
 mod drain;
 mod error;
 mod fsck;
@@ -122,6 +124,11 @@ pub const BUGS: bool = cfg!(feature = "bugs");
 pub use cache::{CacheError, CacheStatistics, ReadCache};
 pub use client::Client;
 pub use config::ClientConfig;
+pub use convert::{ClassDomains, ConversionBatch, ConversionWalk, OutdatedExtent, OutdatedFile};
+pub use damage::{
+    BlockCondition, DamageCensus, DamageSearch, DamagedFile, ExtentCheck, FileName, NameKind,
+    marks_for,
+};
 pub use drain::{DrainObjection, DrainPlan, DrainedClass};
 pub use error::{ClientError, ClosedReason};
 pub use fsck::{Checked, FsckReport, FsckScope};

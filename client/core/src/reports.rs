@@ -24,6 +24,8 @@ const AGAIN: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(5);
 /// Time-out of one report.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a failed read waits for its reports.
+const SEND_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of concurrent reports.
 const IN_FLIGHT_MAX: usize = 4;
 
@@ -48,6 +50,14 @@ impl Default for DamageReports {
             recent: ExpiringMap::default(),
             in_flight: Arc::new(Semaphore::new(IN_FLIGHT_MAX)),
         }
+    }
+}
+
+impl DamageReports {
+    /// Waits a moment for the reports under way. A program may exit right after a failed read.
+    pub(crate) async fn wait_until_sent(&self) {
+        let all = self.in_flight.acquire_many(IN_FLIGHT_MAX as u32);
+        drop(tokio::time::timeout(SEND_WAIT, all).await);
     }
 }
 

@@ -282,8 +282,12 @@ impl FileContent {
             };
             if let Some(stored) = stored {
                 write_zeros(writer, &mut zeros).await?;
-                let shared = writer.append_from(&stored, piece.clone());
-                shared.await.map_err(told)?;
+                let appended = if source == ByteSource::Base {
+                    writer.keep_from(&stored, piece.clone()).await
+                } else {
+                    writer.append_from(&stored, piece.clone()).await
+                };
+                appended.map_err(told)?;
             } else if source == ByteSource::Hole {
                 zeros += piece.end - piece.start;
             } else {

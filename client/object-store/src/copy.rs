@@ -22,7 +22,7 @@ pub enum CopyProperties {
 impl ObjectTree {
     /// Writes the content of an object, of this tree or another one of the cluster, once more under
     /// a key of this tree. Within a directory, and wherever both directories are on one shard,
-    /// large extents are shared instead of copied.
+    /// large extents that follow the policies of the target are shared instead of copied.
     pub async fn copy(
         &self,
         from: &FoundObject,

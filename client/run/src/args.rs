@@ -54,6 +54,10 @@ pub struct StartArgs {
     /// a registry that was there once is only ever filled from what is left of it.
     #[arg(long)]
     pub found_anew: bool,
+    /// Leave the processes running even if the cluster does not serve, so that you can repair it
+    /// with `eggscli meta recover` or `replace`. Has no effect on the first start.
+    #[arg(long, conflicts_with = "found_anew")]
+    pub no_wait: bool,
     /// Return once the cluster is healthy and mounted, and leave it running.
     #[arg(long)]
     pub daemon: bool,

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use eggs_proto::{AttributeChange, InodeId};
 use rustix::process::{getegid, geteuid};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -45,10 +45,20 @@ pub async fn run(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
     control::finish(layout)?;
     let mut signals = StopSignals::new()?;
     let (mut supervisor, current) = prepare(layout, args, (shape, registry))?;
-    let outcome = tokio::select! {
-        outcome = bring_up(layout, shape, &mut supervisor, &current, &progress) => outcome,
-        () = signals.next() => Ok(RegistryServes::No),
+    let has_run = matches!(registry, RegistryState::Founded) && !args.found_anew;
+    let outcome = if has_run && args.no_wait {
+        supervisor.release_mount();
+        supervisor.tick().map(|()| RegistryServes::Yes)
+    } else {
+        tokio::select! {
+            outcome = bring_up(layout, shape, &mut supervisor, &current, &progress) => outcome,
+            () = signals.next() => Ok(RegistryServes::No),
+        }
     };
+    let outcome = outcome.map_err(|error| match has_run {
+        true => anyhow!("{error:#}. With --no-wait the other processes keep running, for a repair"),
+        false => error,
+    });
     progress.finish();
     let result = match outcome {
         Ok(RegistryServes::Yes) => {

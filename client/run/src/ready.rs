@@ -24,7 +24,13 @@ const START_TIMEOUT: Duration = Duration::from_secs(10);
 const DISK_PATIENCE: Duration = Duration::from_secs(20);
 
 /// Health codes that every start causes. Others, such as too few failure domains, are permanent.
-const PASSING: [&str; 3] = ["GROUP_WITHOUT_LEADER", "GROUP_QUORUM_AT_RISK", "NODE_DOWN"];
+const PASSING: [&str; 5] = [
+    "GROUP_WITHOUT_LEADER",
+    "GROUP_QUORUM_AT_RISK",
+    "GROUP_STALLED",
+    "NODE_DOWN",
+    "REPLICA_LAGGING",
+];
 
 /// Connects a client with a short timeout.
 pub async fn connect(layout: &ClusterLayout, registry: Vec<SocketAddr>) -> Result<Client> {

@@ -1,16 +1,25 @@
 //! Registers a process and sends its heartbeats, as [`Announcer`] decides.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
+use eggs_proto::activity::DiskDevice;
 use eggs_proto::registry::{DiskPace, ServiceRegistration, ServiceReport};
 use eggs_proto::upgrade::{Admission, ProgramVersion};
-use eggs_proto::{FeatureLevel, GroupId, NodeId};
+use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
+use crate::activity::describe;
 use crate::announcer::{
     ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra,
 };
-use crate::{ClusterClient, GroupError, program_version};
+use crate::{
+    ClaimOutcome, ClusterClient, CopyRefused, GroupError, LocationClaimer, ProcessLocation,
+    program_version,
+};
+
+/// Timeout of a claim between two heartbeats. It must not make the next one late.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// What a process registers when it starts.
 #[derive(Clone, Debug)]
@@ -23,8 +32,12 @@ pub struct Member {
     pub groups: Vec<(GroupId, Vec<NodeId>)>,
     /// Disks that it serves.
     pub services: Vec<ServiceRegistration>,
+    /// The drives under these disks.
+    pub devices: Vec<(BlockServiceId, DiskDevice)>,
     /// Address at which it serves metrics.
     pub http: Option<SocketAddr>,
+    /// Where it runs, which tells it from its copies.
+    pub location: ProcessLocation,
 }
 
 impl Member {
@@ -68,6 +81,9 @@ pub enum AnnounceEnd {
         /// A version that supports it.
         install: String,
     },
+    /// The process is a copy of one that runs. It has to end.
+    #[error(transparent)]
+    Copy(#[from] CopyRefused),
 }
 
 fn wrong_level(program: &ProgramVersion, level: FeatureLevel, install: &str) -> String {
@@ -84,30 +100,55 @@ fn wrong_level(program: &ProgramVersion, level: FeatureLevel, install: &str) -> 
 }
 
 /// Registers a process and reports its condition until `stop`, or until the registry refuses the
-/// program. `condition` must not block.
+/// program or finds a copy. Keeps the date of the process meanwhile. `condition` must not block.
 pub async fn announce(
     registry: ClusterClient,
     member: Member,
     mut condition: impl FnMut() -> Condition + Send,
     stop: CancellationToken,
 ) -> AnnounceEnd {
+    let mut keeping_date = std::pin::pin!(crate::clocks::keep_date(&registry, member.node));
     let mut announcer = Announcer::default();
     let mut event = AnnounceEvent::Resumed;
-    let (mut complained, mut knows_metrics) = (false, false);
+    let (mut complained, mut is_described) = (false, false);
+    let run = rand::random();
+    let location = member.location.clone();
+    let mut claimer = LocationClaimer::new(member.node, member.address.clone(), location);
+    let mut registered = member.clone();
     loop {
         let execute = async {
             let event = match announcer.next(event) {
                 AnnounceAction::Register => {
-                    knows_metrics = false;
-                    register(&registry, &member, &mut complained).await?
+                    is_described = false;
+                    claimer.expire();
+                    match claimer.claim(&registry, ANNOUNCE_TIMEOUT).await? {
+                        ClaimOutcome::Acts => {}
+                        ClaimOutcome::Waits => return Ok(AnnounceEvent::Failed),
+                        ClaimOutcome::Unknown(error) => {
+                            return Ok(not_registered(member.node, &error, &mut complained));
+                        }
+                    }
+                    // The registry keeps the location only of what is registered.
+                    claimer.expire();
+                    registered = member.clone();
+                    registered
+                        .services
+                        .retain(|disk| claimer.serves(disk.service));
+                    register(&registry, &registered, &mut complained).await?
                 }
                 AnnounceAction::Heartbeat(extra) => {
-                    let beat = heartbeat(&registry, member.node, condition(), extra).await;
-                    if beat.is_ok() && !knows_metrics {
-                        knows_metrics = report_metrics_address(&registry, &member).await;
+                    let mut condition = condition();
+                    condition
+                        .services
+                        .retain(|disk| claimer.serves(disk.service));
+                    condition.paces.retain(|disk| claimer.serves(disk.service));
+                    let beat = heartbeat(&registry, member.node, condition, extra).await;
+                    if beat.is_ok() && !is_described {
+                        is_described = report_metrics_address(&registry, &member).await
+                            && describe(&registry, &registered, run).await;
                     }
                     match beat {
-                        Ok(()) => AnnounceEvent::Accepted,
+                        Ok(()) => claim_again(&registry, &mut claimer, &registered).await?,
                         Err(_) => AnnounceEvent::Failed,
                     }
                 }
@@ -121,6 +162,7 @@ pub async fn announce(
         let executed = tokio::select! {
             biased;
             () = stop.cancelled() => return AnnounceEnd::Stopped,
+            never = &mut keeping_date => match never {},
             executed = execute => executed,
         };
         event = match executed {
@@ -128,6 +170,23 @@ pub async fn announce(
             Err(end) => return end,
         };
     }
+}
+
+/// Checks that the process still has its name, and has registered all disks that it may serve.
+async fn claim_again(
+    registry: &ClusterClient,
+    claimer: &mut LocationClaimer,
+    registered: &Member,
+) -> Result<AnnounceEvent, CopyRefused> {
+    let outcome = claimer.claim(registry, CLAIM_TIMEOUT).await?;
+    let is_registered = |service: BlockServiceId| {
+        let mut disks = registered.services.iter();
+        disks.any(|disk| disk.service == service)
+    };
+    if matches!(outcome, ClaimOutcome::Waits) || !claimer.granted().all(is_registered) {
+        return Ok(AnnounceEvent::Outdated);
+    }
+    Ok(AnnounceEvent::Accepted)
 }
 
 /// Reports the program and registers the process. Logs only the first failure in a row. Fails if
@@ -142,7 +201,9 @@ async fn register(
         address,
         groups,
         services,
+        devices: _,
         http: _,
+        location: _,
     } = member.clone();
     let program = program_version();
     let reported = registry.report_program(node, program.clone(), ANNOUNCE_TIMEOUT);
@@ -167,10 +228,14 @@ async fn register(
         tracing::info!(node = %member.node, address = %member.address, "registered");
         return Ok(AnnounceEvent::Accepted);
     };
+    Ok(not_registered(member.node, &error, complained))
+}
+
+fn not_registered(node: NodeId, error: &GroupError, complained: &mut bool) -> AnnounceEvent {
     if !std::mem::replace(complained, true) {
-        tracing::warn!(node = %member.node, %error, "not registered yet; trying on");
+        tracing::warn!(%node, %error, "not registered yet; trying on");
     }
-    Ok(AnnounceEvent::Failed)
+    AnnounceEvent::Failed
 }
 
 async fn heartbeat(
@@ -254,6 +319,8 @@ mod tests {
             address: "10.0.0.3:7003".into(),
             groups: vec![],
             services: vec![],
+            location: ProcessLocation::default(),
+            devices: Vec::new(),
             http: http.map(|http| http.parse().unwrap()),
         };
         let told = |http| member(http).metrics_address();

@@ -44,6 +44,8 @@ pub enum AnnounceEvent {
     Accepted,
     /// The registry refused the request or did not answer in time.
     Failed,
+    /// The process has lost its name, or may serve a disk that it has not registered.
+    Outdated,
 }
 
 /// Announces a process to the registry.
@@ -69,6 +71,10 @@ impl Announcer {
     /// Decides what to do after an event.
     pub fn next(&mut self, event: AnnounceEvent) -> AnnounceAction {
         match (&self.registration, event) {
+            (_, AnnounceEvent::Outdated) => {
+                self.registration = Registration::Needed;
+                AnnounceAction::Register
+            }
             (Registration::Needed, AnnounceEvent::Resumed) => AnnounceAction::Register,
             (Registration::Needed, AnnounceEvent::Failed) => {
                 if planted(Bug::RegistrationNotRepeated) {

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use arc_swap::{ArcSwap, ArcSwapOption};
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::{NodeId, RequestId};
+use eggs_proto::{GroupId, NodeId, RequestId};
 use eggs_rpc::Client;
 use tokio::runtime::Handle;
 
@@ -80,6 +80,12 @@ impl ClusterClient {
     /// The address of a process; `None` if the cluster map has none.
     pub fn address(&self, node: NodeId) -> Option<SocketAddr> {
         Some(routing::target(&self.map(), node)?.address)
+    }
+
+    /// The addresses of all processes of the registry, from the map and from the configuration.
+    pub fn registry_addresses(&self) -> Vec<SocketAddr> {
+        let targets = routing::targets(&self.map(), GroupId::REGISTRY, &self.state.registry);
+        targets.iter().map(|target| target.address).collect()
     }
 
     pub(crate) fn next_request_id(&self) -> RequestId {

@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use eggs_proto::meta::GroupMembers;
+use eggs_proto::recovery::LastKnown;
 use eggs_proto::registry::{
     DiskCondition, DiskPace, HealthReport, RegistryReply, RegistryRequest, SchemeInUse,
     ServiceRegistration, ServiceReport, SpaceReport, Succession,
 };
 use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{
-    BlockServiceId, ClusterMap, Epoch, GroupId, MessageKind, NodeId, Refusal, ServiceKey,
-    ServiceState,
+    BlockServiceId, CallResult, ClusterMap, Epoch, GroupId, MessageKind, NodeId, Refusal,
+    ServiceKey, ServiceState, decode, encode,
 };
+use futures::future::join_all;
 
 use crate::{ClusterClient, Deadline, GroupCall, GroupError};
 
@@ -258,6 +261,17 @@ impl ClusterClient {
         self.registry(&request, timeout).await
     }
 
+    /// Reports news about the data.
+    pub async fn note_data(
+        &self,
+        news: eggs_proto::damage::DataNews,
+        timeout: Duration,
+    ) -> Result<(), GroupError> {
+        let id = self.next_request_id();
+        let request = RegistryRequest::NoteData { id, news };
+        self.registry(&request, timeout).await
+    }
+
     /// Reports where a process serves its metrics; `None` if it serves none.
     pub async fn metrics_address(
         &self,
@@ -280,6 +294,22 @@ impl ClusterClient {
         let id = self.next_request_id();
         let request = RegistryRequest::Program { id, node, program };
         self.registry(&request, timeout).await
+    }
+
+    /// Asks each process of the registry once what it knows, and returns the newest answer. This
+    /// needs no leader.
+    pub async fn last_known(&self, timeout: Duration) -> Option<LastKnown> {
+        let body = Bytes::from(encode(&RegistryRequest::LastKnown));
+        let ask = |address| {
+            let (kind, body) = (MessageKind::Registry, body.clone());
+            self.rpc().call(address, kind, timeout, body, Bytes::new())
+        };
+        let answers = join_all(self.registry_addresses().into_iter().map(ask)).await;
+        let known = answers.into_iter().filter_map(|answer| {
+            let reply: CallResult<RegistryReply> = decode(&answer.ok()?.body).ok()?;
+            LastKnown::try_from(reply.ok()?).ok()
+        });
+        known.max_by_key(|known| known.map.epoch)
     }
 
     /// Fetches the health of the cluster.

@@ -3,11 +3,12 @@
 //! The leader reports the state of its group, and [`eggs_proto::moves`] derives the next step from
 //! it. So a move needs no stored progress, and any process may continue it.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
-use eggs_proto::moves::{Move, Next, next};
+use eggs_proto::moves::{Move, Next, next, next_to_add};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, NodeId, decode, encode};
 
 use crate::{ClusterClient, GroupError};
@@ -43,6 +44,27 @@ impl ClusterClient {
             let cause = "it is not in the cluster map".to_owned();
             return Err(GroupError::Unreachable { what, cause });
         };
+        self.meta_of(what, address, request, timeout).await
+    }
+
+    /// Like [`Self::meta`], for a process that the cluster map may not have.
+    pub async fn meta_at(
+        &self,
+        address: SocketAddr,
+        request: &MetaRequest,
+        timeout: Duration,
+    ) -> Result<CallResult<MetaReply>, GroupError> {
+        let what = address.to_string();
+        self.meta_of(what, address, request, timeout).await
+    }
+
+    async fn meta_of(
+        &self,
+        what: String,
+        address: SocketAddr,
+        request: &MetaRequest,
+        timeout: Duration,
+    ) -> Result<CallResult<MetaReply>, GroupError> {
         let (kind, none) = (MessageKind::Meta, Bytes::new());
         let body = Bytes::from(encode(request));
         match self.rpc().call(address, kind, timeout, body, none).await {
@@ -107,11 +129,30 @@ impl ClusterClient {
         wanted: Move,
         gone: &[NodeId],
     ) -> Result<MoveProgress, GroupError> {
-        let group = wanted.group;
+        self.advance(wanted.group, gone, |info| next(info, wanted))
+            .await
+    }
+
+    /// Asks the leader for the next step that gives a group one more voter.
+    pub async fn advance_addition(
+        &self,
+        group: GroupId,
+        node: NodeId,
+    ) -> Result<MoveProgress, GroupError> {
+        self.advance(group, &[], |info| next_to_add(info, node))
+            .await
+    }
+
+    async fn advance(
+        &self,
+        group: GroupId,
+        gone: &[NodeId],
+        next: impl FnOnce(&ReplicaInfo) -> Next,
+    ) -> Result<MoveProgress, GroupError> {
         let Some((leader, info)) = self.find_leader(group, gone).await? else {
             return Ok(MoveProgress::Waits("the group has no leader".to_owned()));
         };
-        let change = match next(&info, wanted) {
+        let change = match next(&info) {
             Next::Done => return Ok(MoveProgress::Done),
             Next::Nothing => return Ok(MoveProgress::Nothing),
             Next::Ask(change) => change,

@@ -182,10 +182,12 @@ async fn the_map_follows_the_epoch_and_a_member_is_heard_of() {
     until("the second map", || view.map().epoch == Epoch(2)).await;
     fake.epoch.store(1, Ordering::SeqCst);
     let member = Member {
+        location: Default::default(),
         node: NodeId::new(ProcessRole::Cdc, 0),
         address: "127.0.0.1:1".into(),
         groups: Vec::new(),
         services: Vec::new(),
+        devices: Vec::new(),
         http: None,
     };
     let condition = || Condition {

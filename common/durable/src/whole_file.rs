@@ -43,3 +43,13 @@ impl WholeFile<'_> {
         }
     }
 }
+
+/// Replaces a file that only its owner may read. `NAME.new` beside it is the temporary name.
+pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let file = WholeFile {
+        path,
+        unfinished: &path.with_extension("new"),
+        mode: 0o600,
+    };
+    file.write(bytes)
+}

@@ -13,6 +13,9 @@ pub enum HostError {
     /// The data directory is unusable or belongs to another process.
     #[error(transparent)]
     Directory(#[from] LabelError),
+    /// The process is a copy of one that runs.
+    #[error(transparent)]
+    Copy(#[from] eggs_cluster::CopyRefused),
     /// The replicas do not start.
     #[error("start {node} in {}", .dir.display())]
     Replicas {
@@ -65,6 +68,12 @@ pub enum HostError {
          anew: `eggsrun --dir DIR --found-anew`; without eggsrun, --found-anew instead of --join"
     )]
     NothingLeft(NodeId),
+    /// A recovery has founded the groups anew without this process.
+    #[error(
+        "the cluster was recovered without {0} (`eggscli meta recover`), so its replicas are void and it must not start \
+         again. Move its directory away. If it is not replaced yet, {remedy}", remedy = remedy(*.0)
+    )]
+    Superseded(NodeId),
 }
 
 /// The commands that replace a process with a lost disk.

@@ -1,13 +1,13 @@
 //! The identity of a process before its replicas vote, and a new one if the old one is lost.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use eggs_proto::NodeId;
 use eggs_proto::registry::Succession;
+use eggs_proto::{NodeId, Time};
 use eggs_raft::lost_store;
 
 use crate::error::remedy;
-use crate::{HostError, NameBinding, ReplicaHost};
+use crate::{HostError, LabelError, NameBinding, ReplicaHost};
 
 /// Timeout of a request to the registry.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,6 +39,21 @@ impl ReplicaHost {
     pub fn settle(&mut self, founders: Vec<u64>) -> Result<(), HostError> {
         self.identity.binding = NameBinding::Settled { founders };
         Ok(self.directory.keep(&self.identity)?)
+    }
+
+    /// Gives an empty registry a founding that is newer than those of all earlier recoveries, which
+    /// the block servers remember.
+    pub fn begin_era(&self) -> Result<(), HostError> {
+        let gate = self.recovery.gate();
+        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
+        let now = since.map_or(0, |since| since.as_millis());
+        let now = Time(u64::try_from(now).unwrap_or(u64::MAX));
+        let stored = gate.hear(gate.record().newest.anew(now));
+        Ok(stored.map_err(|source| LabelError::Io {
+            action: "store the founding in",
+            path: self.directory.path.clone(),
+            source,
+        })?)
     }
 
     /// Handles a new directory whose name belongs to another one.
@@ -99,12 +114,19 @@ impl ReplicaHost {
 
     /// Waits for a new name. The registry decides when the old one counts as lost.
     async fn succeed(&mut self) -> Result<(), HostError> {
-        let old = self.identity.node;
         // The identity of the old directory, if it still exists and is damaged, and of the next.
         let about = match self.identity.given_up {
             Some(next) => (Some(self.identity.incarnation), next),
             None => (None, self.identity.incarnation),
         };
+        self.wait_for_name(about).await
+    }
+
+    pub(crate) async fn wait_for_name(
+        &mut self,
+        about: (Option<u64>, u64),
+    ) -> Result<(), HostError> {
+        let old = self.identity.node;
         let begin = Instant::now();
         let mut told = String::new();
         while begin.elapsed() < SUCCESSION_TIMEOUT {

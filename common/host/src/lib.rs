@@ -6,8 +6,8 @@
 //! 1. [`DataDirectory::claim`] reads the label: does the directory belong to this process?
 //! 2. [`ReplicaHost::check_store`] checks that the store is there. For a new directory, the process
 //!    first asks the registry for its name, and calls [`ReplicaHost::settle`].
-//! 3. [`ReplicaHost::start`] starts the replicas. If the store is lost or damaged, the process
-//!    gives up its name, and the registry gives it a new one.
+//! 3. [`ReplicaHost::start`] starts the replicas. If the store is lost, damaged or reset, the
+//!    process gives up its name, and the registry gives it a new one.
 //! 4. [`ReplicaHost::spawn_reports`] reports to the registry, and restores lost replicas.
 //!
 //! **Invariant:** with a new directory, no replica starts before the registry has bound the name of
@@ -16,16 +16,19 @@
 //! **Invariant:** a process with a lost or damaged store starts again only under a new name. A
 //! directory without its store does not count as new.
 
-pub mod clock;
 mod error;
 mod identity;
 mod label;
 mod levels;
+mod location;
 mod process;
 mod raft_errors;
 mod rebuild;
+mod recovery;
+mod reset;
 
 pub use error::HostError;
 pub use label::{DataDirectory, LabelError, NameBinding, ProcessIdentity};
 pub use process::{NodePlan, ReplicaHost};
 pub use raft_errors::{not_proposed, not_read};
+pub use recovery::RecoveryAgent;

@@ -9,12 +9,16 @@ use eggs_cluster::{
 };
 use eggs_proto::NodeId;
 use eggs_proto::meta::GroupMembers;
-use eggs_raft::{Group, GroupSpec, Node, NodeConfig, StartError, Transport, lost_store};
+use eggs_raft::{
+    Group, GroupSpec, Node, NodeConfig, ResetCheck, StartError, Transport, lost_store,
+};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::levels::note_levels;
 use crate::rebuild::Rebuild;
+use crate::recovery::{RecoveryAgent, stay_findable};
+use crate::reset::report_replicas;
 use crate::{DataDirectory, HostError, ProcessIdentity};
 
 /// A process with Raft replicas.
@@ -26,12 +30,18 @@ pub struct ReplicaHost {
     pub identity: ProcessIdentity,
     /// Asks the registry and the leaders of groups.
     pub cluster: ClusterClient,
+    /// Its part in a recovery. The connections of `cluster` pass its gate.
+    pub recovery: Arc<RecoveryAgent>,
     /// Time after which an empty directory counts as lost, if another one has acted as this
     /// process. `None` leaves the decision to the operator: the disk may just not be mounted.
     pub rebuild_empty_after: Option<Duration>,
     /// True if no other process can have a copy of the replicas. Then a lost store ends the
     /// process.
     pub is_alone: bool,
+    /// The address that the process binds for requests.
+    pub listen: SocketAddr,
+    /// The address at which other processes reach it.
+    pub advertised: SocketAddr,
 }
 
 /// How the replicas of a process start.
@@ -51,19 +61,35 @@ impl ReplicaHost {
         &mut self,
         plan: impl Fn(NodeId) -> NodePlan,
     ) -> Result<Arc<Node>, HostError> {
+        self.recovery.bind();
+        self.recovery
+            .greet(&self.cluster, self.identity.node)
+            .await?;
+        self.refuse_if_copy().await?;
         let node = self.identity.node;
-        match self.start_node(plan(node)).await {
-            Err(error) if error.is_lost() && !self.is_alone => {
+        let started = match self.reset_check().await {
+            Some(check) => Some((check, self.start_node(plan(node), check).await)),
+            None => None,
+        };
+        match started {
+            Some((ResetCheck::Off, Ok(started))) => return self.forget_reset().map(|()| started),
+            None | Some((_, Err(StartError::Reset(_)))) => self.replace_reset_store().await?,
+            Some((_, Err(error))) if error.is_lost() && !self.is_alone => {
                 tracing::warn!(%node, %error, "the store is lost or damaged, so this process needs a new name");
+                self.give_up_name().await?;
             }
-            started => return started.map_err(|error| self.not_started(error)),
+            Some((_, started)) => return started.map_err(|error| self.not_started(error)),
         }
-        self.give_up_name().await?;
-        let started = self.start_node(plan(self.identity.node)).await;
-        started.map_err(|error| self.not_started(error))
+        let started = self.start_node(plan(self.identity.node), ResetCheck::Peers);
+        started.await.map_err(|error| self.not_started(error))
     }
 
-    async fn start_node(&self, mut plan: NodePlan) -> Result<Arc<Node>, StartError> {
+    async fn start_node(
+        &self,
+        mut plan: NodePlan,
+        reset_check: ResetCheck,
+    ) -> Result<Arc<Node>, StartError> {
+        plan.config.reset_check = reset_check;
         let node = self.identity.node;
         if node != node.place() {
             // This process replaces an earlier one, so it is no first member of any group.
@@ -94,12 +120,21 @@ impl ReplicaHost {
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) {
+        let (host, survivor, own) = (self.clone(), node.clone(), address.clone());
+        let stopped = stop.clone();
+        tasks.spawn(async move {
+            let findable = stay_findable(&host.cluster, survivor.id(), own);
+            let both = futures::future::join(findable, host.recovery.follow_foundings(&survivor));
+            stopped.run_until_cancelled(both).await;
+        });
         let member = Member {
             node: node.id(),
             address,
             // Membership is reported separately, when it changes.
             groups: Vec::new(),
             services: Vec::new(),
+            location: self.location(),
+            devices: Vec::new(),
             http,
         };
         let cluster = || self.cluster.clone();
@@ -117,7 +152,9 @@ impl ReplicaHost {
         tasks.spawn(async move {
             match announcing.await {
                 AnnounceEnd::Stopped => {}
-                end @ AnnounceEnd::WrongLevel { .. } => refused.end(&end.to_string()),
+                end @ (AnnounceEnd::WrongLevel { .. } | AnnounceEnd::Copy(_)) => {
+                    refused.end(&end.to_string())
+                }
             }
         });
         tasks.spawn(note_levels(cluster(), self.directory.clone(), stop.clone()));
@@ -129,6 +166,8 @@ impl ReplicaHost {
         let looked = node.clone();
         let space = move || looked.space();
         tasks.spawn(report_space(cluster(), node.id(), space, stop.clone()));
+        let reporting = report_replicas(cluster(), node.clone());
+        tasks.spawn(stop.clone().run_until_cancelled_owned(reporting));
         if !self.identity.places.is_empty() {
             tasks.spawn(self.clone().rebuild(stop.clone()));
         }
@@ -157,9 +196,15 @@ impl ReplicaHost {
         }
     }
 
-    /// Gives up a store that was found damaged while in use. The next start reads little of it and
-    /// might not notice. `reason` is the fault that ended the replicas.
+    /// Marks a store that was found damaged or reset while in use. The next start might not notice
+    /// that. `reason` is the fault that ended the replicas.
     pub fn give_up_rotten_store(&self, reason: &str) {
+        if eggs_raft::is_reset(reason) {
+            if let Err(error) = self.note_reset() {
+                tracing::warn!(%error, "cannot mark the store as an older copy");
+            }
+            return;
+        }
         if self.is_alone || !eggs_raft::is_rot(reason) {
             return;
         }

@@ -18,6 +18,12 @@ pub enum Bug {
     DedupRecordLost,
     /// Log time follows the leader's clock, even backwards.
     TimeRunsBackwards,
+    /// Steady time jumps with the date.
+    SteadyTimeFollowsDate,
+    /// The latest clock sets the date, even against a majority.
+    LatestClockWins,
+    /// After the date has stepped back, a new version is dated before the one that it replaces.
+    VersionOlderThanReplaced,
     /// The rollback of a transaction leaves the lock on its source.
     LockLeakedOnAbort,
     /// The release of a lock changes the creation time of the name.
@@ -105,6 +111,10 @@ pub enum Bug {
     SharedBlocksDiscarded,
     /// Healing an extent leaves the old blocks in files that share it.
     SharersNotHealed,
+    /// A conversion replaces blocks other than those that its sender has read.
+    OutdatedConversionAccepted,
+    /// A converted file keeps the space on disks of its old scheme.
+    ConvertedSpaceNotCounted,
     /// A step of a transaction counts as done although no shard answered.
     UnansweredStepDone,
     /// A report of totals counts as accepted although the parent's shard did not answer.
@@ -129,10 +139,13 @@ pub enum Bug {
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 56] = [
+    pub const ALL: [Self; 61] = [
         Self::ReplyBeforeCommit,
         Self::DedupRecordLost,
         Self::TimeRunsBackwards,
+        Self::SteadyTimeFollowsDate,
+        Self::LatestClockWins,
+        Self::VersionOlderThanReplaced,
         Self::LockLeakedOnAbort,
         Self::RollbackWithWrongCreationTime,
         Self::ExpiredTransientLinkable,
@@ -176,6 +189,8 @@ impl Bug {
         Self::DraftNotRecalled,
         Self::SharedBlocksDiscarded,
         Self::SharersNotHealed,
+        Self::OutdatedConversionAccepted,
+        Self::ConvertedSpaceNotCounted,
         Self::UnansweredStepDone,
         Self::LostReportSettled,
         Self::UnknownSizeForgotten,

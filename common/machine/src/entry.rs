@@ -4,19 +4,28 @@ use eggs_proto::{RequestId, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::bugs::{Bug, planted};
-use crate::log_clock::LogClock;
+use crate::log_clock::{ClockReading, LogClock};
 use crate::read_cache::ReadCache;
 use crate::replies::ReplyTable;
-use crate::{ApplyContext, Changes, Fault, Outcome, Overlay, StateMachine, StoreRead};
+use crate::{Changes, Fault, Outcome, Overlay, StateMachine, StoreRead};
 
 /// Facts that the leader adds to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommandHeader {
-    /// The leader's clock at the time of the proposal.
-    pub now: Time,
+    /// The leader's clocks at the time of the proposal.
+    pub clock: ClockReading,
     /// Identifies the change, so that a retry is recognized. `None` for commands of the leader
     /// itself.
     pub request: Option<RequestId>,
+}
+
+impl CommandHeader {
+    /// A header in which date and steady time are the same, for tests.
+    pub const fn at(now: Time, request: Option<RequestId>) -> Self {
+        let (date, steady) = (now, now);
+        let clock = ClockReading { date, steady };
+        Self { clock, request }
+    }
 }
 
 /// One command of a machine.
@@ -47,7 +56,7 @@ pub struct AppliedEntry {
 
 /// Applies a committed entry to a view of the group's state.
 ///
-/// **Invariant:** a refused command changes only log time and the reply table. A command with a
+/// **Invariant:** a refused command changes only the clocks and the reply table. A command with a
 /// remembered request id changes nothing.
 pub fn apply_entry(
     machine: &dyn StateMachine,
@@ -67,6 +76,7 @@ pub fn apply_entry(
         machine,
         replies: ReplyTable::read(&view)?,
         clock,
+        stored_clock: clock,
         view,
     };
     let mut answers = Vec::with_capacity(entry.commands.len());
@@ -84,6 +94,7 @@ struct EntryInProgress<'a> {
     machine: &'a dyn StateMachine,
     view: Overlay<'a>,
     clock: LogClock,
+    stored_clock: LogClock,
     replies: ReplyTable,
 }
 
@@ -94,9 +105,8 @@ impl EntryInProgress<'_> {
                 return Ok(reply);
             }
         }
-        let now = self.clock.advance(command.header.now);
+        let context = self.clock.advance(command.header.clock);
         self.view.savepoint();
-        let context = ApplyContext { now };
         let reply = match self.machine.apply(&mut self.view, context, &command.body)? {
             Outcome::Accepted(reply) => {
                 self.view.release();
@@ -111,14 +121,17 @@ impl EntryInProgress<'_> {
             }
         };
         if let Some(id) = command.header.request {
-            self.replies.remember(&mut self.view, now, id, &reply);
+            self.replies
+                .remember(&mut self.view, context.steady, id, &reply);
         }
         Ok(reply)
     }
 
     /// The changes of all commands.
     fn finish(mut self) -> Changes {
-        self.clock.keep(&mut self.view);
+        if self.clock != self.stored_clock {
+            self.clock.write(&mut self.view);
+        }
         self.view.into_changes()
     }
 }

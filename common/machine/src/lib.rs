@@ -3,7 +3,7 @@
 //! The same machine code runs over [`MemoryStore`] in tests and over RocksDB in production. Both
 //! implement [`StoreRead`]. [`apply_entry`] drives the machine and adds what every group needs:
 //!
-//! - log time that never runs backwards,
+//! - clocks for dates, deadlines and order,
 //! - the original reply for a retry,
 //! - refusals without side effects.
 
@@ -16,6 +16,7 @@ mod overlay;
 mod read_cache;
 mod replies;
 mod row;
+mod skipped_id;
 mod store;
 mod stored;
 mod traits;
@@ -26,10 +27,12 @@ pub mod golden;
 
 pub use changes::Changes;
 pub use entry::{AppliedEntry, Command, CommandHeader, Entry, apply_entry};
+pub use log_clock::{ClockReading, LogClock, SteadyClock};
 pub use memory::MemoryStore;
 pub use overlay::{Over, Overlay};
 pub use replies::{REPLIES, REPLY_TABLES};
 pub use row::Row;
+pub use skipped_id::{IdSpace, skipped_id};
 pub use store::{Scan, ScanDirection, Store, StoreRead, Table, TableSpec, Visit};
 pub use stored::{Stored, StoredCursor, StoredNumber, decode_command, from_bytes, to_bytes};
 pub use traits::{ApplyContext, Fault, Outcome, PutRow, RestoredRow, StateMachine};

@@ -1,11 +1,11 @@
 //! The reply table: a retry of a change gets the original reply.
 //!
-//! **Invariant:** a request id is applied at most once within [`REPLY_MS`] of log time. A retry
-//! gets the first reply byte for byte from any leader, because the table is part of the replicated
-//! state.
+//! **Invariant:** a request id is applied at most once within [`REPLY_MS`] of steady time. A
+//! retry gets the first reply byte for byte from any leader, because the table is part of the
+//! replicated state.
 //!
 //! The replies of ten minutes form a *generation*. Lookups cover the present generation and the one
-//! before. When a new one begins, all older ones are dropped as one range of keys. So log time
+//! before. When a new one begins, all older ones are dropped as one range of keys. So time
 //! bounds the table's size, expiry costs next to nothing, and no row needs a time of its own.
 
 use eggs_proto::{REPLY_MS, RequestId, Time};
@@ -16,7 +16,7 @@ use crate::{
     Fault, Overlay, Store as _, StoreRead, Stored, Table, TableSpec, from_bytes, to_bytes,
 };
 
-/// Log time and the present generation. All machines share this table; their own tables start at
+/// The clocks and the present generation. All machines share this table; their own tables start at
 /// 16.
 pub(crate) const SYSTEM: Table = Table(0);
 /// (generation, client, sequence) → reply. A group reads each row once per request, so caching it
@@ -99,11 +99,11 @@ impl ReplyTable {
     pub(crate) fn remember(
         &mut self,
         view: &mut Overlay<'_>,
-        now: Time,
+        steady: Time,
         id: RequestId,
         reply: &[u8],
     ) {
-        let generation = now.0 / REPLY_MS;
+        let generation = steady.0 / REPLY_MS;
         if generation > self.generation || !self.stored {
             self.begin(view, generation);
         }

@@ -28,8 +28,29 @@ pub enum Fault {
 /// The input of a command besides the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ApplyContext {
-    /// Log time of this command, later than that of every earlier command of the group.
+    /// The timestamp of this command, for people and for files. It is the date, made unique. It
+    /// decreases when a wrong date is corrected.
     pub now: Time,
+    /// The date as the leader has read it, for certificates. Unlike `now`, it does not run ahead in
+    /// a group with more than one command per millisecond.
+    pub date: Time,
+    /// Steady time, for all deadlines and ages. No jump of a clock moves it.
+    pub steady: Time,
+    /// Log time, for order. It is later than the log time and the timestamp of each earlier
+    /// command. It stays in the future after the date was ahead.
+    pub log_time: Time,
+}
+
+impl ApplyContext {
+    /// A context in which all clocks show the same time, for tests.
+    pub const fn at(now: Time) -> Self {
+        Self {
+            now,
+            date: now,
+            steady: now,
+            log_time: now,
+        }
+    }
 }
 
 /// The decision on a command. It is replicated and remembered for retries.
@@ -58,6 +79,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// By default, restores are refused.
     fn is_empty(&self, _store: &dyn StoreRead) -> Result<bool, Fault> {
         Ok(false)
+    }
+
+    /// Skips all ids that a lost state may have given out until `now`. The group goes on from a
+    /// backup, or from a replica that may lag. Deterministic like `apply`.
+    fn skip_ids(&self, _store: &mut dyn Store, _now: Time) -> Result<(), Fault> {
+        Ok(())
     }
 
     /// Converts one row of a backup into rows of the group, and passes them to `put`. Deterministic

@@ -96,6 +96,11 @@ impl ServiceKey {
     }
 }
 
+/// Returns true if a certificate to write, which ends at `expiry`, is valid at `date`.
+pub fn is_certificate_valid(expiry: Time, date: Time) -> bool {
+    date <= expiry && expiry <= date.plus_ms(crate::CERTIFICATE_MS + crate::CLOCK_SKEW_MS_MAX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

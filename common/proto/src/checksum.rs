@@ -13,7 +13,9 @@ use crate::page_sums::{GROUP_PAGES, of_group};
 use crate::{BlockId, PAGE_BYTES};
 
 /// XXH64, seed 0, over a whole block including its zero padding.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 pub struct Checksum(pub u64);
 
 impl Checksum {

@@ -33,7 +33,7 @@ impl std::fmt::Display for StorageClass {
 }
 
 /// The layout of an extent in blocks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ExtentLayout {
     /// The erasure scheme.
     pub scheme: Scheme,
@@ -132,14 +132,36 @@ pub enum BlockState {
     /// Never written, because too few failure domains were healthy. The garbage collector will
     /// rebuild it.
     Missing,
+    /// Was stored, but a check found it corrupt or absent. Some of its pages may be intact. The
+    /// garbage collector will rebuild it.
+    Damaged,
+}
+
+impl BlockState {
+    /// Returns true if a disk has proved that it stored the block.
+    pub const fn was_stored(self) -> bool {
+        match self {
+            Self::Stored | Self::Damaged => true,
+            Self::Pending | Self::Missing => false,
+        }
+    }
 }
 
 impl ExtentBlock {
     /// The service of the block. [`BlockServiceId::NOWHERE`] for a missing one.
     pub fn whereabouts(&self) -> BlockServiceId {
         match self.state {
-            BlockState::Pending | BlockState::Stored => self.service,
+            BlockState::Pending | BlockState::Stored | BlockState::Damaged => self.service,
             BlockState::Missing => BlockServiceId::NOWHERE,
+        }
+    }
+
+    /// The service under which repair finds the block. [`BlockServiceId::NOWHERE`] for a missing or
+    /// damaged one.
+    pub fn repair_list(&self) -> BlockServiceId {
+        match self.state {
+            BlockState::Pending | BlockState::Stored => self.service,
+            BlockState::Missing | BlockState::Damaged => BlockServiceId::NOWHERE,
         }
     }
 }

@@ -27,7 +27,7 @@ kinds! {
     ShardQuery:
     Lookup Stat List ReadLink Extents Directory Snapshots VisitTransients VisitDirectories VisitFiles
     VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Audit Tree
-    AuditTrees DirectoryAtLevel TestLock
+    AuditTrees DirectoryAtLevel TestLock Owners
 }
 
 kinds! {
@@ -40,16 +40,22 @@ kinds! {
     Map Keys RegisterNode Heartbeat SetServiceState Health Claim Members Retire Space Pace Disks Succeed
     Confirm Schemes MetricsAddress RootSchemes SetQuota Program Upgrade RaiseLevel Identities
     IssueIdentity RevokeIdentity RenewIdentity Settings ChangeSetting Work ReportWork RateShare
+    Describe Activity
+    ReportReplicas Position
+    ClaimLocation Reviews Reviewed
+    LastKnown NoteRecovery LostProcesses
+    Data NoteData Clock
 }
 
 kinds! {
     MetaRequest:
     Replicas Transfer Change Standing Hold Pin Piece Unpin Restore Digest DigestOf Space
+    Recovery
 }
 
 kinds! {
     BlockRequest:
-    Write Read Erase Check List Report Damaged ReadKnown Locate
+    Write Read Erase Check List Report Damaged ReadKnown Locate Describe StoreForwards ReadForwards
 }
 
 impl ShardRequest {

@@ -6,11 +6,17 @@
 #[macro_use]
 mod variants;
 
+pub mod activity;
 mod attributes;
 mod certificate;
 mod checksum;
+pub mod clock;
+pub mod conversion;
+pub mod damage;
 mod decode_request;
 mod extent;
+pub mod forward;
+pub mod founding;
 mod frame;
 mod growth;
 pub mod hello;
@@ -21,6 +27,7 @@ mod inode;
 mod kinds;
 mod level;
 mod limits;
+pub mod location;
 mod map;
 mod messages;
 mod most_free;
@@ -44,7 +51,7 @@ pub use attributes::{
     AttributeChange, Attributes, ContentStamp, MODE_MASK, NewAttributes, NewTime, SPECIAL_MASK,
     SpecialKind,
 };
-pub use certificate::{BlockFacts, MacTag, ServiceKey, Statement};
+pub use certificate::{BlockFacts, MacTag, ServiceKey, Statement, is_certificate_valid};
 pub use checksum::{BlockSum, Checksum};
 pub use decode_request::{RequestMessage, decode_request};
 pub use extent::{
@@ -65,8 +72,8 @@ pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
 pub use limits::*;
 pub use map::{BlockServiceInfo, ClusterMap, GroupInfo, NodeInfo, ServiceState};
 pub use messages::{
-    Malformed, UnexpectedReply, audit, block, cdc, decode, encode, encode_after, meta, registry,
-    shard, tree,
+    Malformed, UnexpectedReply, audit, block, cdc, decode, encode, encode_after, meta, recovery,
+    registry, replicas, shard, tree,
 };
 pub use most_free::MostFree;
 pub use name::{BadName, Name, NameHash};

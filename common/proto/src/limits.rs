@@ -49,7 +49,7 @@ pub const TRANSIENT_MS: u64 = 10 * 60 * 1000;
 pub const CERTIFICATE_MS: u64 = 5 * 60 * 1000;
 /// How far a block service's clock may differ from a shard's, in milliseconds.
 pub const CLOCK_SKEW_MS_MAX: u64 = 60 * 1000;
-/// How long a group remembers a reply, in milliseconds of log time.
+/// How long a group remembers a reply, in milliseconds of steady time.
 pub const REPLY_MS: u64 = 10 * 60 * 1000;
 /// Most commands in one log entry.
 pub const BATCH_COMMANDS_MAX: usize = 256;
@@ -60,6 +60,10 @@ pub const BATCH_BYTES_MAX: usize = 4 << 20;
 pub const HEAL_BLOCKS_MAX: usize = 1 + PARITY_BLOCKS_MAX;
 /// Most blocks in one request for their positions. Each one may cost a seek.
 pub const LOCATE_BLOCKS_MAX: usize = 16;
+/// Most blocks in one request for their checksums. Each one may cost a seek.
+pub const DESCRIBE_BLOCKS_MAX: usize = 64;
+/// Most blocks in one page of a disk's listing. Each page reads all names of the disk.
+pub const LIST_BLOCKS_MAX: u32 = 1 << 18;
 /// Most services named in an exclusion list.
 pub const EXCLUDE_MAX: usize = 256;
 /// Most extents certified in one request.

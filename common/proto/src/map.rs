@@ -77,6 +77,14 @@ pub struct BlockServiceInfo {
     pub last_seen: Time,
 }
 
+impl BlockServiceInfo {
+    /// Returns true if a shard may place a block of this size on the disk.
+    pub const fn has_room_for(&self, block_bytes: u64) -> bool {
+        let space = block_bytes.saturating_add(crate::PLACEMENT_SLACK_BYTES);
+        self.state.takes_writes() && self.available_bytes >= space
+    }
+}
+
 /// Replicas of one Raft group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupInfo {
@@ -92,7 +100,7 @@ pub struct GroupInfo {
 pub struct ClusterMap {
     /// Version.
     pub epoch: Epoch,
-    /// Log time of the registry when the map was taken.
+    /// The date of the cluster when the map was taken.
     pub time: Time,
     /// Server processes, in order of their ids.
     pub nodes: Vec<NodeInfo>,

@@ -50,6 +50,20 @@ pub fn next(info: &ReplicaInfo, wanted: Move) -> Next {
     }
 }
 
+/// Decides the next step that makes a process one more voter, in place of one that a recovery has
+/// left out.
+pub fn next_to_add(info: &ReplicaInfo, add: NodeId) -> Next {
+    if info.changing {
+        Next::Ask(MemberStep::Settle)
+    } else if info.voters.contains(&add) {
+        Next::Done
+    } else if info.learners.contains(&add) {
+        Next::Ask(MemberStep::Promote { add, remove: None })
+    } else {
+        Next::Ask(MemberStep::AddLearner(add))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use crate::ProcessRole;

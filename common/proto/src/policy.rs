@@ -3,7 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{BLOCK_BYTES_MAX, EXTENT_BYTES_MAX, INLINE_BYTES_MAX, Scheme, StorageClass};
+use crate::{
+    Attributes, BLOCK_BYTES_MAX, EXTENT_BYTES_MAX, INLINE_BYTES_MAX, Scheme, StorageClass, Time,
+};
 
 /// How long old versions are kept. A version is removed when either limit is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +59,16 @@ pub struct InlinePolicy {
 pub struct AgePolicy {
     /// Milliseconds after the creation of a file; `None` for never.
     pub hdd_after_ms: Option<u64>,
+}
+
+impl AgePolicy {
+    /// Returns true if a file is old enough for HDD.
+    pub fn is_due(&self, file: &Attributes, now: Time) -> bool {
+        // Only a write sets both times. Either alone may change without new content.
+        let written = file.mtime.min(file.ctime).max(file.created);
+        let newest = self.hdd_after_ms.map(|ms| Time(now.0.saturating_sub(ms)));
+        newest.is_some_and(|newest| written <= crate::FileTime::from(newest))
+    }
 }
 
 /// How mounts let programs change a file with content. Replacing all of it is always possible, and

@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::conversion::{
+    CONVERSION_PATH_BYTES_MAX, CONVERSIONS_MAX, ConversionPart, ConversionRequest, ConversionScope,
+};
 use crate::work::WorkKind;
 use crate::{IDENTITIES_MAX, InodeId, InvalidArgument, Refusal, Time};
 
@@ -45,6 +48,10 @@ pub struct ClusterSettings {
     pub limits: BTreeMap<String, RateLimits>,
     /// Servers log every change below these directories.
     pub audited: BTreeSet<InodeId>,
+    /// Trees and files that the collectors have to convert.
+    pub conversions: BTreeMap<ConversionScope, ConversionRequest>,
+    /// When the last complete backup of the metadata was taken.
+    pub last_backup: Option<Time>,
 }
 
 /// A change of one setting. The position of a variant is its number: append only.
@@ -75,6 +82,26 @@ pub enum SettingChange {
     Watch(InodeId),
     /// Ends that.
     Unwatch(InodeId),
+    /// Asks the collectors to convert files. A request with the same scope begins anew.
+    Convert {
+        /// The files.
+        scope: ConversionScope,
+        /// For people; at most [`CONVERSION_PATH_BYTES_MAX`].
+        path: String,
+    },
+    /// Drops a request. Converted files stay so.
+    CancelConversion(ConversionScope),
+    /// A collector has finished parts of a request. Fine if the request has ended or begun anew.
+    Converted {
+        /// The files of the request.
+        scope: ConversionScope,
+        /// Its time.
+        requested: Time,
+        /// The parts.
+        parts: BTreeSet<ConversionPart>,
+    },
+    /// A backup of the metadata is complete.
+    NoteBackup,
 }
 
 impl ClusterSettings {
@@ -123,6 +150,39 @@ impl ClusterSettings {
                 check(fits, InvalidArgument::List)?;
                 self.audited.insert(dir);
             }
+            SettingChange::Convert { scope, path } => {
+                let is_file = scope.file.is_none_or(|file| !file.is_directory());
+                check(scope.dir.is_directory() && is_file, InvalidArgument::Kind)?;
+                check(
+                    path.len() <= CONVERSION_PATH_BYTES_MAX,
+                    InvalidArgument::Range,
+                )?;
+                let all = &mut self.conversions;
+                let fits = all.len() < CONVERSIONS_MAX || all.contains_key(&scope);
+                check(fits, InvalidArgument::List)?;
+                let request = ConversionRequest {
+                    path,
+                    requested: now,
+                    parts_left: ConversionPart::all(),
+                };
+                all.insert(scope, request);
+            }
+            SettingChange::CancelConversion(scope) => {
+                self.conversions.remove(&scope).ok_or(Refusal::NotFound)?;
+            }
+            SettingChange::Converted {
+                scope,
+                requested,
+                parts,
+            } => {
+                let request = self.conversions.get_mut(&scope);
+                if let Some(request) = request.filter(|request| request.requested == requested) {
+                    request.parts_left.retain(|part| !parts.contains(part));
+                }
+                self.conversions
+                    .retain(|_, request| !request.parts_left.is_empty());
+            }
+            SettingChange::NoteBackup => self.last_backup = Some(now),
             SettingChange::Unwatch(dir) => {
                 self.audited.take(&dir).ok_or(Refusal::NotFound)?;
             }
@@ -135,6 +195,37 @@ impl ClusterSettings {
 mod tests {
     use super::*;
     use crate::{InodeKind, ShardId};
+
+    #[test]
+    fn a_conversion_ends_with_its_last_part_and_ignores_reports_of_an_earlier_one() {
+        let scope = ConversionScope {
+            dir: InodeId::ROOT,
+            file: None,
+        };
+        let request = || SettingChange::Convert {
+            scope,
+            path: "/".into(),
+        };
+        let report = |requested, parts: std::ops::RangeInclusive<u8>| SettingChange::Converted {
+            scope,
+            requested: Time(requested),
+            parts: parts.map(ConversionPart).collect(),
+        };
+        let mut settings = ClusterSettings::default();
+        for (now, (change, left)) in (1..).zip([
+            (request(), Some(256)),
+            (report(1, 0..=99), Some(156)),
+            (request(), Some(256)),
+            (report(1, 0..=255), Some(256)),
+            (report(3, 1..=255), Some(1)),
+            (report(3, 0..=1), None),
+            (report(3, 0..=1), None),
+        ]) {
+            settings.apply(change, Time(now)).unwrap();
+            let request = settings.conversions.get(&scope);
+            assert_eq!(request.map(|request| request.parts_left.len()), left);
+        }
+    }
 
     #[test]
     fn a_refused_change_leaves_no_trace() {

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// Milliseconds since the Unix epoch, set by a leader. It never decreases within a group.
+/// A date in milliseconds since the Unix epoch, or a *steady time*: the milliseconds that monotonic
+/// clocks have counted since a group began. Deadlines and ages are in steady time.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]

@@ -17,11 +17,19 @@ pub enum WorkKind {
     Scrub,
     /// Removes expired versions and erases their blocks.
     Collect,
+    /// Stores old files as the policies of their directories say, on request.
+    Convert,
 }
 
 impl WorkKind {
     /// All kinds, in the order of their numbers.
-    pub const ALL: [Self; 4] = [Self::Repair, Self::Balance, Self::Scrub, Self::Collect];
+    pub const ALL: [Self; 5] = [
+        Self::Repair,
+        Self::Balance,
+        Self::Scrub,
+        Self::Collect,
+        Self::Convert,
+    ];
 
     /// The name in commands, metrics and JSON.
     pub const fn name(self) -> &'static str {
@@ -30,6 +38,7 @@ impl WorkKind {
             Self::Balance => "balance",
             Self::Scrub => "scrub",
             Self::Collect => "collect",
+            Self::Convert => "convert",
         }
     }
 
@@ -50,7 +59,7 @@ impl FromStr for WorkKind {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let found = Self::ALL.into_iter().find(|kind| kind.name() == text);
-        found.ok_or("give repair, balance, scrub or collect")
+        found.ok_or("give repair, balance, scrub, collect or convert")
     }
 }
 

@@ -145,10 +145,7 @@ async fn proposals(leader: &Group, clients: usize, rows: &mut Vec<Row>) -> Resul
                 let mut count = 0u64;
                 while begin.elapsed() < BOUND {
                     let command = Command {
-                        header: CommandHeader {
-                            now: Time(1),
-                            request: None,
-                        },
+                        header: CommandHeader::at(Time(1), None),
                         body: vec![7; 100],
                     };
                     let deadline = Instant::now() + Duration::from_secs(10);

@@ -82,10 +82,7 @@ async fn propose(node: &Node, group: u16, value: &[u8]) -> Vec<u8> {
         return vec![0];
     };
     let command = Command {
-        header: CommandHeader {
-            now: Time(1),
-            request: None,
-        },
+        header: CommandHeader::at(Time(1), None),
         body: value.to_vec(),
     };
     let deadline = Instant::now() + Duration::from_secs(5);

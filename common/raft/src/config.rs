@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_machine::{StateMachine, TableSpec};
+use eggs_proto::replicas::StorePosition;
 use eggs_proto::{GroupId, NodeId};
 
 /// Configuration of one process.
@@ -21,6 +22,19 @@ pub struct NodeConfig {
     pub timing: Timing,
     /// Limits on memory, disk space and queues.
     pub limits: Limits,
+    /// How the node finds out that its store was reset to an older copy.
+    pub reset_check: ResetCheck,
+}
+
+/// How a node finds out that its store was reset to an older copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResetCheck {
+    /// Its peers tell it.
+    Peers,
+    /// Its peers tell it, and it does not start unless the store has been at this position.
+    Reached(StorePosition),
+    /// It takes part all the same, because no newer store is left.
+    Off,
 }
 
 impl NodeConfig {
@@ -32,6 +46,7 @@ impl NodeConfig {
             tables,
             timing: Timing::default(),
             limits: Limits::default(),
+            reset_check: ResetCheck::Peers,
         }
     }
 }
@@ -109,6 +124,9 @@ pub struct Limits {
     pub logs_bytes: u64,
     /// Log entries that remain after a purge, for followers that are slightly behind.
     pub kept_entries: u64,
+    /// Size of the logs that leaders keep for followers that catch up, all together, in bytes. The
+    /// limit is lower on a disk with little free space.
+    pub catch_up_bytes: u64,
     /// How long a replica that has left its group keeps its state, in milliseconds. The time is
     /// shorter while disk space is low.
     pub left_kept_ms: u64,
@@ -133,6 +151,7 @@ impl Default for Limits {
             checkpoint_bytes: 64 << 20,
             logs_bytes: 512 << 20,
             kept_entries: 1_000,
+            catch_up_bytes: 16 << 30,
             left_kept_ms: 60_000,
             block_cache_bytes: 64 << 20,
             log_buffer_bytes: 16 << 20,

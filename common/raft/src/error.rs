@@ -37,6 +37,9 @@ pub enum StartError {
     /// This identity must never vote again.
     #[error("lost disk: the log ends before what was promised ({0}); do not reuse this identity")]
     LostDisk(String),
+    /// The store lacks a batch that this process had synced. It is an older copy.
+    #[error("the store was reset to an older copy: it lacks batch {0}, which it had reported")]
+    Reset(u64),
     /// A log record does not match its running hash, or is missing in the middle.
     #[error("the log of {group} is damaged at {index}: {cause}")]
     DamagedLog {
@@ -70,7 +73,8 @@ pub enum StartError {
 
 impl StartError {
     /// True if the replica's data is lost or damaged, so that it must never act under its old
-    /// identity again. Other errors are temporary, or mistakes in the configuration.
+    /// identity again. A [`Self::Reset`] store is intact, and may be the best that is left.
+    /// Other errors are temporary, or mistakes in the configuration.
     pub const fn is_lost(&self) -> bool {
         match self {
             Self::DamagedStore { .. } | Self::LostDisk(_) | Self::DamagedLog { .. } => true,
@@ -78,6 +82,7 @@ impl StartError {
             | Self::Io { .. }
             | Self::Store { .. }
             | Self::Newer { .. }
+            | Self::Reset(_)
             | Self::State(_)
             | Self::Group { .. } => false,
         }

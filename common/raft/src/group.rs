@@ -1,6 +1,7 @@
 //! The handle of one group's replica: propose, read, and watch the leader.
 
 pub(crate) mod change;
+mod clock;
 pub(crate) mod lease;
 pub(crate) mod lease_read;
 pub(crate) mod members;
@@ -25,6 +26,7 @@ use crate::group::lease_read::LeaseReader;
 use crate::group::members::{Members, Progress};
 use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
+use crate::node::catch_up::CatchUps;
 use crate::node::space::PeerSpace;
 use crate::quiesce::{PeerMonitor, QuiesceState, ReplicaView, WakeResult};
 use crate::storage::kv::{Bug, planted};
@@ -63,7 +65,9 @@ pub(crate) struct Replica {
     pub(crate) left: AtomicU64,
     pub(crate) quiesce_state: Arc<QuiesceState>,
     pub(crate) lease_reader: Arc<LeaseReader>,
+    pub(crate) steady_clock: parking_lot::Mutex<eggs_machine::SteadyClock>,
     pub(crate) monitor: Arc<PeerMonitor>,
+    pub(crate) catch_ups: Arc<CatchUps>,
 }
 
 impl Replica {
@@ -92,7 +96,7 @@ impl Replica {
 
     /// True if this replica may campaign.
     pub(crate) fn may_campaign(&self) -> bool {
-        self.quiesce_state.campaigns() && self.takes_part()
+        self.quiesce_state.campaigns() && self.takes_part() && !self.log.is_forked()
     }
 
     /// True unless this replica knows that it has left the group.
@@ -241,10 +245,10 @@ impl Group {
         }))
     }
 
-    /// Fails if the state of this replica was deleted, or is being restored from a backup. Call it
-    /// after the read index is known: a later restore may go unnoticed.
+    /// Fails if the state of this replica was deleted, has forked, or is being restored from a
+    /// backup. Call it after the read index is known: a later restore may go unnoticed.
     pub(crate) fn check_readable(&self) -> Result<(), ReadError> {
-        if self.replica.reclaimed.is_set() {
+        if self.replica.reclaimed.is_set() || self.replica.log.is_forked() {
             return Err(ReadError::NotLeader { leader: None });
         }
         if self.replica.restoring.is_under_way() {
@@ -260,6 +264,9 @@ impl Group {
         &self,
         deadline: std::time::Instant,
     ) -> Result<(), ReadError> {
+        if self.replica.log.is_forked() {
+            return Err(ReadError::NotLeader { leader: None });
+        }
         let deadline = Instant::from_std(deadline);
         self.replica.quiesce_state.touch(); // without a lease, a quorum confirms below
         let unasked = planted(Bug::LeaseIgnored) && self.is_leader();
@@ -321,6 +328,7 @@ impl Group {
     pub fn leader(&self) -> Option<NodeId> {
         let metrics = self.replica.raft.server_metrics();
         let leader = metrics.borrow_watched().current_leader;
+        let leader = leader.filter(|_| !self.replica.log.is_forked());
         leader.and_then(NodeId::from_u64)
     }
 
@@ -350,12 +358,14 @@ impl Group {
     /// The current status of this replica.
     pub fn status(&self) -> GroupStatus {
         let change_context = self.replica.change_context();
+        let is_forked = self.replica.log.is_forked();
         let metrics = self.replica.raft.metrics();
         let metrics = metrics.borrow_watched();
+        let leader = metrics.current_leader.filter(|_| !is_forked);
         GroupStatus {
             group: self.replica.group,
             term: metrics.current_term,
-            leader: metrics.current_leader.and_then(NodeId::from_u64),
+            leader: leader.and_then(NodeId::from_u64),
             last_log: metrics.last_log_index,
             committed: metrics.local_committed.map(|id| id.index()),
             applied: metrics.last_applied.map(|id| id.index()),

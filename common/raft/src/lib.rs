@@ -10,6 +10,7 @@
 //! |---|---|
 //! | `node` | starts, maintains and backs up all replicas; watches their disk |
 //! | `group` | proposes in batches, reads linearizably, changes members |
+//! | `history` | recognizes a store that was reset, and a group that has lost entries |
 //! | `net` | the protocol between replicas |
 //! | `quiesce` | stops the heartbeats of idle groups; detects failed peers |
 //! | `storage` | syncs the logs of all groups together; applies entries to their states |
@@ -37,6 +38,7 @@ mod config;
 mod error;
 mod fatal;
 mod group;
+mod history;
 mod net;
 mod node;
 mod quiesce;
@@ -45,14 +47,16 @@ pub mod sim;
 mod storage;
 mod types;
 
-pub use config::{GroupSpec, Limits, NodeConfig, Timing};
+pub use config::{GroupSpec, Limits, NodeConfig, ResetCheck, Timing};
 pub use error::{ProposeError, ReadError, StartError, TransportError};
 pub use group::lease::LeaderLease;
 pub use group::members::{ChangeError, LEARNERS_MAX, MemberChange, Members, Progress, VOTERS_MAX};
 pub use group::read_index::ReadPoint;
 pub use group::{Group, GroupStatus, LeaderWatch, Leadership};
+pub use history::witness::is_reset;
 pub use net::memory_transport::MemoryNetwork;
 pub use net::rpc_transport::{AddressLookup, RpcTransport};
 pub use net::transport::Transport;
+pub use node::refound::RefoundError;
 pub use node::{Node, lost_store};
 pub use storage::rocks::is_rot;

@@ -2,12 +2,15 @@
 
 pub(crate) mod admin;
 pub(crate) mod backup;
+pub(crate) mod catch_up;
 pub mod lost_store;
 pub(crate) mod maintenance;
 pub(crate) mod reclaim;
+pub(crate) mod refound;
 pub(crate) mod scrub;
 pub(crate) mod space;
 pub(crate) mod start;
+pub(crate) mod watchdog;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,13 +20,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_machine::Table;
 use eggs_proto::registry::SpaceReport;
+use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, StorePosition};
 use eggs_proto::{GroupId, NodeId};
+use parking_lot::Mutex;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::fatal::FaultReporter;
+use crate::history::stamp;
+use crate::history::witness::ResetVerdict;
 use crate::net::{PeerLinks, PeerServer};
 use crate::node::backup::{DigestStore, PinnedStates};
+use crate::node::scrub::Comparisons;
 use crate::node::space::PeerSpace;
 use crate::node::start::NodeBuilder;
 use crate::quiesce::PeerMonitor;
@@ -55,6 +63,9 @@ pub(crate) struct NodeInner {
     pub(crate) stopping: AtomicBool,
     pub(crate) pins: Arc<PinnedStates>,
     pub(crate) digests: Arc<DigestStore>,
+    pub(crate) comparisons: Comparisons,
+    /// What the watchdog found last.
+    pub(crate) troubles: Mutex<Vec<ReplicaTrouble>>,
 }
 
 impl NodeInner {
@@ -102,8 +113,25 @@ impl Node {
     /// Answers a [`eggs_proto::MessageKind::Raft`] request of a peer. Malformed requests get an
     /// answer, too.
     pub async fn handle_peer(&self, body: Bytes, payload: Bytes) -> (Bytes, Bytes) {
-        let answers = self.shared.peer_server.answer(&body, &payload).await;
-        (answers, Bytes::new())
+        let shared = &*self.shared;
+        let receiver = (shared.node, &*shared.log.witness, &shared.peer_server);
+        (stamp::answer(receiver, &body, &payload).await, Bytes::new())
+    }
+
+    /// The condition of the replicas, for the registry.
+    pub fn report(&self) -> ReplicaReport {
+        // A store without peers cannot be rebuilt, so any copy of it is the best there is.
+        let has_peers = self.shared.monitor.detector().watched().next().is_some();
+        ReplicaReport {
+            position: self.shared.log.witness.position().filter(|_| has_peers),
+            troubles: self.shared.troubles.lock().clone(),
+        }
+    }
+
+    /// Compares the store with a position that this process has reported earlier. If the store was
+    /// reset and has not taken part yet, [`Node::fatal`] says so, and this returns false.
+    pub fn check_position(&self, reported: Option<StorePosition>) -> bool {
+        self.shared.log.witness.check(None, reported) != ResetVerdict::Reset
     }
 
     /// Transfers leadership, stops all groups and flushes the state.

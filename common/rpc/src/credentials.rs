@@ -10,6 +10,7 @@ use eggs_proto::ClientIdentity;
 use eggs_proto::hello::{BadSecret, PeerRole, Secret};
 
 use crate::encryption::{BadEncryption, Encryption};
+use crate::founding_gate::FoundingGate;
 use crate::identity_credential::{BadCredential, IdentityCredential};
 
 /// A larger file is certainly something else, in bytes.
@@ -23,6 +24,8 @@ pub struct Credentials {
     /// Of a restricted client.
     identity: Option<Arc<IdentityCredential>>,
     pub(crate) encryption: Encryption,
+    /// Of a server.
+    pub(crate) gate: Option<FoundingGate>,
 }
 
 /// Why a secret file cannot be used.
@@ -106,6 +109,7 @@ impl Credentials {
             secret: cluster_secret,
             identity: None,
             encryption: Encryption::Network,
+            gate: None,
         }
     }
 
@@ -116,6 +120,7 @@ impl Credentials {
             secret: client_secret,
             identity: None,
             encryption: Encryption::Network,
+            gate: None,
         }
     }
 
@@ -126,6 +131,7 @@ impl Credentials {
             secret: credential.secret.clone(),
             identity: Some(Arc::new(credential)),
             encryption: Encryption::Network,
+            gate: None,
         }
     }
 
@@ -144,6 +150,13 @@ impl Credentials {
     #[must_use]
     pub const fn encrypting(mut self, encryption: Encryption) -> Self {
         self.encryption = encryption;
+        self
+    }
+
+    /// Makes all connections with these credentials pass the gate.
+    #[must_use]
+    pub fn behind(mut self, gate: &FoundingGate) -> Self {
+        self.gate = Some(gate.clone());
         self
     }
 

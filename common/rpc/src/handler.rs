@@ -48,6 +48,9 @@ pub struct Peer {
     pub address: SocketAddr,
     /// Program name that the client claims, for logs.
     pub program: String,
+    /// False for servers and collectors. It follows from role and program, because a client may
+    /// have the cluster secret, too. It is for statistics, not for rights.
+    pub is_client: bool,
     pub(crate) log: Arc<RateLimitedLog>,
 }
 

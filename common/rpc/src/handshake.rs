@@ -10,6 +10,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use eggs_proto::founding::Founding;
 use eggs_proto::hello::{
     Challenge, Confirm, HELLO_VERSION_ENCRYPTED, Hello, Nonces, PeerRole, Side, WANTED_ENCRYPTION,
     Welcome,
@@ -23,6 +24,7 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 
 use crate::encryption::{Encryption, EncryptionWish};
+use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError};
 use crate::transport::{ReadSide, WriteSide};
 use crate::{Credentials, encryption, transport};
@@ -57,6 +59,8 @@ pub(crate) enum HandshakeError {
     Downgraded,
     #[error("encryption is required, and the server does not offer it: upgrade the server")]
     NotEncrypted,
+    #[error("the two servers belong to different foundings of the cluster")]
+    OtherFounding,
 }
 
 /// What the accepting side knows about its peer.
@@ -65,12 +69,16 @@ pub(crate) struct AcceptedPeer {
     pub(crate) role: PeerRole,
     pub(crate) identity: Option<Arc<ClientIdentity>>,
     pub(crate) program: String,
+    /// The founding that a server has told.
+    founding: Option<Founding>,
 }
 
 /// A connection during its handshake.
 pub(crate) struct HandshakeConnection {
     pub(crate) reader: FrameReader,
     pub(crate) writer: WriteSide,
+    /// Set if this process has a gate.
+    pub(crate) pass: Option<GatePass>,
 }
 
 /// Runs the connecting side.
@@ -127,7 +135,13 @@ pub(crate) async fn connect(
         return Err(HandshakeError::NotEncrypted);
     }
     let proof = secret.prove(Side::Connecting, role, &nonces);
-    connection.send(request, 1, &Confirm { proof }).await?;
+    let confirm = Confirm { proof };
+    let gate = credentials.gate.as_ref();
+    let founding = gate.map(|gate| gate.record().newest);
+    match founding {
+        Some(founding) => connection.send(request, 1, &(confirm, founding)).await?,
+        None => connection.send(request, 1, &confirm).await?,
+    }
     if encrypts {
         let Confirm { proof } = connection.receive(Direction::Answer, 1).await?;
         if !secret.verify(Side::Accepting, role, &nonces, &proof) {
@@ -135,7 +149,13 @@ pub(crate) async fn connect(
         }
     }
     if identity.is_none() {
-        let Welcome = connection.receive(Direction::Answer, 1).await?;
+        let (Welcome, heard) = connection.receive_with_founding(Direction::Answer).await?;
+        if let Some(gate) = gate {
+            heard.map_or(Ok(()), |heard| gate.hear(heard))?;
+            // The peer has judged the founding that it was told, not one that was learned since.
+            let pass = gate.admit(founding);
+            connection.pass = Some(pass.ok_or(HandshakeError::OtherFounding)?);
+        }
         return Ok(connection);
     }
     match connection.receive(Direction::Answer, 1).await? {
@@ -193,7 +213,8 @@ pub(crate) async fn accept(
     if encrypts {
         (connection, nonces) = connection.encrypt(Side::Accepting, &nonces).await?;
     }
-    let confirm: Confirm = connection.receive(Direction::Request, 1).await?;
+    let received = connection.receive_with_founding(Direction::Request);
+    let (confirm, founding): (Confirm, _) = received.await?;
     if !secret.verify(Side::Connecting, role, &nonces, &confirm.proof) {
         return Err(HandshakeError::Unauthorized);
     }
@@ -208,6 +229,7 @@ pub(crate) async fn accept(
         role,
         identity: identity.map(Arc::new),
         program: sanitized(&hello.program),
+        founding: founding.filter(|_| role == PeerRole::Server),
     })
 }
 
@@ -227,11 +249,35 @@ fn version_for(hello: &Hello, wish: EncryptionWish) -> Result<u8, u8> {
     }
 }
 
+impl AcceptedPeer {
+    /// Compares the foundings. A server with an older one learns the newer one before it is
+    /// refused. Returns what [`HandshakeConnection::welcome`] has to tell the peer.
+    pub(crate) async fn pass_gate(
+        &mut self,
+        credentials: &Credentials,
+    ) -> Result<Option<Founding>, HandshakeError> {
+        let Some(gate) = &credentials.gate else {
+            return Ok(None);
+        };
+        self.founding.map_or(Ok(()), |heard| gate.hear(heard))?;
+        self.connection.pass = gate.admit(self.founding);
+        if self.connection.pass.is_some() {
+            return Ok(self.founding);
+        }
+        let newest = gate.record().newest;
+        if self.founding.is_some_and(|heard| heard < newest) {
+            self.connection.welcome(Some(newest)).await?;
+        }
+        Err(HandshakeError::OtherFounding)
+    }
+}
+
 impl HandshakeConnection {
     fn new((reader, writer): (ReadSide, WriteSide)) -> Self {
         Self {
             reader: FrameReader::new(reader),
             writer,
+            pass: None,
         }
     }
 
@@ -249,8 +295,11 @@ impl HandshakeConnection {
     }
 
     /// Sends the last message. The connection is open after it.
-    pub(crate) async fn welcome(&mut self) -> Result<(), HandshakeError> {
-        self.send(Direction::Answer, 1, &Welcome).await
+    pub(crate) async fn welcome(&mut self, own: Option<Founding>) -> Result<(), HandshakeError> {
+        match own {
+            Some(own) => self.send(Direction::Answer, 1, &(Welcome, own)).await,
+            None => self.send(Direction::Answer, 1, &Welcome).await,
+        }
     }
 
     /// Sends the last message to a restricted client. The connection is open if it is accepted.
@@ -289,6 +338,18 @@ impl HandshakeConnection {
     ) -> Result<M, HandshakeError> {
         let body = self.receive_body(direction, step).await?;
         postcard::from_bytes(&body).map_err(|_| HandshakeError::Malformed)
+    }
+
+    /// Receives the last message of a direction, and the founding that follows it between servers.
+    async fn receive_with_founding<M: DeserializeOwned>(
+        &mut self,
+        direction: Direction,
+    ) -> Result<(M, Option<Founding>), HandshakeError> {
+        let body = self.receive_body(direction, 1).await?;
+        let taken = postcard::take_from_bytes(&body);
+        let (message, rest) = taken.map_err(|_| HandshakeError::Malformed)?;
+        let founding = (!rest.is_empty()).then(|| decode(rest)).transpose();
+        Ok((message, founding.map_err(|_| HandshakeError::Malformed)?))
     }
 
     async fn receive_body(
@@ -406,7 +467,7 @@ mod tests {
         };
         let accepting = async {
             let mut peer = accept(server_end, &server, wish).await?;
-            peer.connection.welcome().await?;
+            peer.connection.welcome(None).await?;
             Ok(is_encrypted(&peer.connection))
         };
         let connecting = async { Ok(is_encrypted(&connect(client_end, &client, "test").await?)) };

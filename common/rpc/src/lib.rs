@@ -53,10 +53,12 @@
 
 mod answer;
 mod client;
+pub mod clock;
 mod credentials;
 mod encryption;
 mod error;
 mod filled_reply;
+mod founding_gate;
 mod frame_reader;
 mod handler;
 mod handshake;
@@ -81,11 +83,12 @@ pub use eggs_proto::hello::PeerRole;
 pub use encryption::{BadEncryption, Encryption};
 pub use error::{Delivery, RpcError};
 pub use filled_reply::FilledReply;
+pub use founding_gate::FoundingGate;
 pub use frame_reader::payload_buffer;
 pub use handler::{Handler, Peer, Reply, Request};
 pub use https::{HttpsAcceptor, HttpsStream};
 pub use identity_credential::{BadCredential, ExistingFile, IdentityCredential};
 pub use limits::{ClientLimits, ServerLimits};
 pub use payload::Payload;
-pub use server::Server;
+pub use server::{ActivityMeter, MetadataOperation, Server};
 pub use token_bucket::TokenBucket;

@@ -5,7 +5,7 @@ use eggs_proto::{ClusterMap, Extent, ExtentBody, StorageClass};
 use super::healing::{batch_for, free_domains, on_flash};
 
 /// Old files leave one part in so many of a hard disk to writers and repair.
-const HEADROOM_PARTS: u64 = 20;
+pub(super) const HEADROOM_PARTS: u64 = 20;
 
 /// What an extent of an old file needs next.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -42,7 +42,8 @@ fn ids<'a>(infos: impl Iterator<Item = &'a BlockServiceInfo>) -> BTreeSet<BlockS
 /// Services whose blocks have to be healed elsewhere.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LostServices {
-    /// Services whose blocks cannot be read. [`BlockServiceId::NOWHERE`] stands for missing blocks.
+    /// Services whose blocks cannot be read. [`BlockServiceId::NOWHERE`] stands for missing and
+    /// damaged blocks.
     pub gone: BTreeSet<BlockServiceId>,
     /// Decommissioned services that still answer. Their blocks are less urgent.
     pub leaving: BTreeSet<BlockServiceId>,
@@ -67,7 +68,7 @@ impl LostServices {
     /// Positions of an extent's blocks that are missing or on these services.
     pub fn blocks_of(&self, extent: &Extent) -> Vec<u8> {
         let is_lost = |block: &ExtentBlock| {
-            let service = block.whereabouts();
+            let service = block.repair_list();
             let overlooked =
                 service == BlockServiceId::NOWHERE && planted(Bug::MissingBlocksNotHealed);
             !overlooked && (self.gone.contains(&service) || self.leaving.contains(&service))
@@ -82,7 +83,7 @@ impl LostServices {
     /// The first service with lost blocks of an extent, the most urgent one. Shards list a file
     /// under each of its services.
     pub fn first(&self, extent: &Extent, lost: &[u8]) -> Option<BlockServiceId> {
-        whereabouts(extent, lost).min_by_key(|service| (self.leaving.contains(service), *service))
+        repair_lists(extent, lost).min_by_key(|service| (self.leaving.contains(service), *service))
     }
 
     /// How many more blocks an extent can lose. `None` if it has lost none.
@@ -92,23 +93,23 @@ impl LostServices {
         };
         let gone = blocks
             .iter()
-            .filter(|block| self.gone.contains(&block.whereabouts()));
+            .filter(|block| self.gone.contains(&block.repair_list()));
         let gone = u8::try_from(gone.count()).unwrap_or(u8::MAX);
         (gone > 0).then(|| layout.scheme.parity.saturating_sub(gone))
     }
 
     /// Returns true if an extent lost blocks on several services that are gone.
     pub fn is_on_several(&self, extent: &Extent, lost: &[u8]) -> bool {
-        let gone = whereabouts(extent, lost).filter(|service| self.gone.contains(service));
+        let gone = repair_lists(extent, lost).filter(|service| self.gone.contains(service));
         gone.collect::<BTreeSet<_>>().len() > 1
     }
 }
 
-fn whereabouts(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = BlockServiceId> {
+fn repair_lists(extent: &Extent, indexes: &[u8]) -> impl Iterator<Item = BlockServiceId> {
     let numbered = (0u8..).zip(blocks_of(extent));
     numbered
         .filter(move |(index, _)| indexes.contains(index))
-        .map(|(_, block)| block.whereabouts())
+        .map(|(_, block)| block.repair_list())
 }
 
 /// The network traffic of healing one extent.

@@ -2,20 +2,24 @@
 
 mod ageing;
 mod balancing;
+mod converting;
 mod healing;
 mod progress;
 mod reported;
 mod schedule;
 mod sharing;
 mod snapshots;
+mod spreading;
 mod visit;
 
 pub use ageing::AgeingStep;
 pub use balancing::BalancePlan;
+pub use converting::{conversion_obstacle, conversion_parts, conversion_rest};
 pub use healing::{HealTraffic, LostServices, abandoned, blocks_of, next_batch};
 pub use progress::{ProgressHistory, WorkSample};
 pub use reported::{RecentAttempts, ReportedExtent};
 pub use schedule::{PassFacts, PassSchedule};
 pub use sharing::{RepairShare, is_shard_of};
 pub use snapshots::{CollectSteps, DueSnapshot, SnapshotPlan, own_snapshot_policy};
+pub use spreading::crowded_block;
 pub use visit::{ShardMemory, VisitScope};

@@ -4,6 +4,7 @@
 //! versions of its name exist. A rename leaves a snapshot entry that owns no file and does not
 //! count as a version. Collections that another collector began are always finished.
 //!
+//! **Invariant:** ages are in steady time, so no jump of a clock makes a snapshot due.
 //! **Invariant:** snapshots arrive in order of (hash, name, creation). Only those of one name are
 //! in memory.
 
@@ -60,8 +61,8 @@ pub fn own_snapshot_policy(info: &DirectoryInfo) -> Option<SnapshotPolicy> {
 }
 
 impl SnapshotPlan {
-    /// Creates a plan. `policy` is the directory's effective policy, and `now` is the log time of
-    /// its shard.
+    /// Creates a plan. `policy` is the directory's effective policy, and `now` is the steady time
+    /// of its shard.
     pub fn new(dir: InodeId, policy: SnapshotPolicy, now: Time) -> Self {
         Self {
             dir,
@@ -110,7 +111,7 @@ impl SnapshotPlan {
             let until = self
                 .policy
                 .keep_ms
-                .map(|keep| snapshot.removed.plus_ms(keep));
+                .map(|keep| snapshot.removed_steady.plus_ms(keep));
             let expired = until.is_some_and(|until| self.now >= until);
             if crowded || expired || snapshot.collecting {
                 let steps = steps(self.dir, &snapshot);
@@ -158,6 +159,7 @@ mod tests {
                 created: Time(created),
             },
             removed: Time(removed),
+            removed_steady: Time(removed),
             inode: file(0, created),
             owned: true,
             collecting: false,

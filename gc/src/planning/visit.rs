@@ -8,6 +8,8 @@ use eggs_proto::{BlockId, FileTime, Time};
 
 /// Longest time between walks through a shard's directories, in milliseconds.
 const WALK_MS_MAX: u64 = 300_000;
+/// A walk logs the steady time of a shard with deadlines if it lags by more milliseconds than this.
+const UNLOGGED_MS_MAX: u64 = 60_000;
 
 /// The state of a shard after the last pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -64,6 +66,14 @@ impl ShardMemory {
         }
     }
 
+    /// Returns true if the shard should log the steady time that its leader has counted: a snapshot
+    /// is due by that time, or a change of the leader would postpone a deadline by too much.
+    pub fn wants_time_logged(&self, usage: &Usage) -> bool {
+        let is_due = |due: Time| usage.logged < due && due <= usage.now;
+        self.next_snapshot.is_some_and(is_due)
+            || (self.next_due().is_some() && usage.now.ms_since(usage.logged) > UNLOGGED_MS_MAX)
+    }
+
     /// The next deadline on this shard.
     pub fn next_due(&self) -> Option<Time> {
         super::snapshots::earliest(self.next_transient, self.next_snapshot)
@@ -82,6 +92,7 @@ mod tests {
         physical_bytes: 0,
         garbage_blocks: 0,
         now: Time(1_000),
+        logged: Time(1_000),
         changed: FileTime(7),
     };
 

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::audit::{
-    CdcAuditPage, Claim, Finding, FindingCode, OwnerKey, PresentInode, RepairStep, ShardRepair,
-    TreeAuditPage,
+    CdcAuditPage, Claim, Finding, FindingCode, NameEnd, OwnerKey, PresentInode, RepairStep,
+    ShardRepair, TreeAuditPage,
 };
 use eggs_proto::tree::{TreeReport, TreeTotals};
 use eggs_proto::{InodeId, TransactionId};
 
 use crate::Remainder;
+use crate::names::{created, end_name, keep_best, loops, match_references};
 use crate::shard_join::{are_together, miscounted};
 
 /// The data that all shards and the coordinator have listed. The coordinator must be read after the
@@ -29,6 +30,8 @@ pub struct Join {
     reported: BTreeMap<InodeId, (InodeId, TreeTotals)>,
     /// What directories know about their children.
     known: Vec<TreeReport>,
+    /// The name of each directory that has exactly one.
+    names: BTreeMap<InodeId, Claim>,
     findings: Vec<Finding>,
 }
 
@@ -89,6 +92,7 @@ impl Join {
                 } => self.check_cross_linked(inode, owners, away),
             }
         }
+        self.check_loops();
         self.check_claims_of_nothing();
         self.check_parents_of_nothing();
         self.check_reports();
@@ -156,7 +160,10 @@ impl Join {
                 }
                 return;
             }
-            _ => (FindingCode::FileWithSeveralNames, Vec::new()),
+            _ => (
+                FindingCode::FileWithSeveralNames,
+                keep_best(&owned, |dir| dir.shard() == inode.shard()),
+            ),
         };
         let mut finding = Finding::new(code, show(&claims)).of_inode(inode);
         finding.repair = repairs;
@@ -178,7 +185,10 @@ impl Join {
                 "{owners} owners on its shard and {away} on others are recorded; {}",
                 show(&claims)
             );
-            let finding = Finding::new(FindingCode::FileOwners, detail);
+            let mut finding = Finding::new(FindingCode::FileOwners, detail);
+            if here == owners as usize {
+                finding.repair = match_references(inode, away, &owned().collect::<Vec<_>>());
+            }
             self.findings.push(finding.of_inode(inode));
         }
     }
@@ -202,13 +212,21 @@ impl Join {
                 let finding = finding(FindingCode::DirectoryWithoutName);
                 return self.findings.push(finding.repaired_by(repair));
             }
-            [only] => only.owner.dir(),
+            [only] if only.is_current() => only,
+            // Only its parent knows of its removal, so it may have entries. It is adopted next.
+            [only] => {
+                let finding = finding(FindingCode::DirectoryWithoutName);
+                let repair = end_name(only, NameEnd::Moved);
+                return self.findings.push(finding.repaired_by(repair));
+            }
             _ => {
-                return self
-                    .findings
-                    .push(finding(FindingCode::DirectoryWithSeveralNames));
+                let mut finding = finding(FindingCode::DirectoryWithSeveralNames);
+                finding.repair = keep_best(&owned, |dir| dir == parent);
+                return self.findings.push(finding);
             }
         };
+        self.names.insert(dir, (*holder).clone());
+        let holder = holder.owner.dir();
         if parent != holder {
             let repair = RepairStep::Shard(ShardRepair::Parent {
                 dir,
@@ -238,16 +256,33 @@ impl Join {
             self.parents.remove(&dir);
             return;
         }
-        for claim in claims.iter().filter(|claim| claim.is_current()) {
-            self.dangles(claim, "the directory was removed; ");
+        let owned = claims.iter().filter(|claim| claim.owned);
+        let (names, snapshots): (Vec<&Claim>, _) = owned.partition(|claim| claim.is_current());
+        for (at, claim) in names.iter().enumerate() {
+            let end = match (at, snapshots.len()) {
+                (0, 0) => NameEnd::Removed,
+                _ => NameEnd::Moved,
+            };
+            self.dangles(claim, "the directory was removed; ", end);
         }
-        let snapshots = claims
-            .iter()
-            .filter(|claim| claim.owned && !claim.is_current());
-        if snapshots.count() != 1 {
+        if snapshots.len() != 1 {
             let detail = format!("it was removed; {}", show(&claims));
-            let finding = Finding::new(FindingCode::DirectoryWithoutName, detail);
+            let mut finding = Finding::new(FindingCode::DirectoryWithoutName, detail);
+            finding.repair = keep_best(&snapshots, |_| true);
+            if names.is_empty() && snapshots.is_empty() {
+                finding.repair.push(RepairStep::Revive { dir });
+            }
             self.findings.push(finding.of_inode(dir));
+        }
+    }
+
+    /// Finds directories that are below themselves. Without a name, one of them is adopted next.
+    fn check_loops(&mut self) {
+        for name in loops(&self.names) {
+            let detail = show(std::slice::from_ref(name));
+            let finding = Finding::new(FindingCode::ParentsLoop, detail).of_inode(name.inode);
+            let repair = end_name(name, NameEnd::Moved);
+            self.findings.push(finding.repaired_by(repair));
         }
     }
 
@@ -271,20 +306,21 @@ impl Join {
                 .collect();
             if inode.is_directory() {
                 for claim in owned.into_iter().filter(|claim| claim.is_current()) {
-                    self.dangles(claim, "");
+                    self.dangles(claim, "", NameEnd::Moved);
                 }
             } else if !owned.is_empty() && settled() {
-                let finding = Finding::new(FindingCode::FileWithSeveralNames, show(&claims));
+                let mut finding = Finding::new(FindingCode::FileWithSeveralNames, show(&claims));
+                finding.repair = owned.iter().map(|c| end_name(c, NameEnd::Moved)).collect();
                 self.findings.push(finding.of_inode(inode));
             } else {
                 for claim in owned {
-                    self.dangles(claim, "");
+                    self.dangles(claim, "", NameEnd::Moved);
                 }
             }
         }
     }
 
-    fn dangles(&mut self, claim: &Claim, why: &str) {
+    fn dangles(&mut self, claim: &Claim, why: &str, end: NameEnd) {
         let code = if claim.inode.is_directory() {
             FindingCode::NameWithoutInode
         } else {
@@ -293,7 +329,9 @@ impl Join {
         let detail = format!("{why}{}", show(std::slice::from_ref(claim)));
         let name = claim.owner.name().clone();
         let finding = Finding::new(code, detail).of_inode(claim.inode);
-        self.findings.push(finding.of_name(claim.owner.dir(), name));
+        let finding = finding.of_name(claim.owner.dir(), name);
+        self.findings
+            .push(finding.repaired_by(end_name(claim, end)));
     }
 
     /// Compares the totals of each directory with those that its parent knows.
@@ -360,12 +398,8 @@ fn show(claims: &[Claim]) -> String {
             (OwnerKey::Snapshot { .. }, true) => "snapshot",
             (OwnerKey::Snapshot { .. }, false) => "trace",
         };
-        let created = match &claim.owner {
-            OwnerKey::Current { created, .. } => *created,
-            OwnerKey::Snapshot { key, .. } => key.created,
-        };
         let (dir, name) = (claim.owner.dir(), claim.owner.name());
-        format!("{kind} {name} in {dir} of {}", created.0)
+        format!("{kind} {name} in {dir} of {}", created(claim).0)
     };
     let mut shown: Vec<String> = claims.iter().map(show).collect();
     shown.sort_unstable();

@@ -16,6 +16,7 @@
 //! The crate does no I/O. `eggs-client` fetches the pages.
 
 mod join;
+mod names;
 mod shard_join;
 mod suspects;
 

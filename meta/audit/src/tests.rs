@@ -4,7 +4,7 @@
 
 use eggs_proto::audit::{
     AuditPage, CdcAuditPage, Claim, Finding, FindingCode as Code, HeldLock, OwnerKey, PresentInode,
-    RepairStep, RunningTransaction,
+    RepairStep, RunningTransaction, ShardRepair,
 };
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::SnapshotKey;
@@ -37,6 +37,7 @@ fn named(dir: InodeId, text: &str, inode: InodeId) -> Claim {
         owned: true,
         collecting: false,
         lock: None,
+        reference: None,
     }
 }
 
@@ -52,6 +53,7 @@ fn snapshot(dir: InodeId, text: &str, inode: InodeId, owned: bool) -> Claim {
         owned,
         collecting: false,
         lock: None,
+        reference: None,
     }
 }
 
@@ -142,6 +144,19 @@ impl World {
         findings
     }
 
+    /// The names that the repairs end, each with the reason.
+    fn ended_names(&self) -> Vec<String> {
+        let steps = self.findings().into_iter().flat_map(|found| found.repair);
+        let ended = steps.filter_map(|step| {
+            let RepairStep::Shard(ShardRepair::EndName { owner, end, .. }) = step else {
+                return None;
+            };
+            let name = String::from_utf8_lossy(owner.name().as_bytes());
+            Some(format!("{name} {end:?}"))
+        });
+        ended.collect()
+    }
+
     fn codes(&self) -> Vec<Code> {
         self.findings().iter().map(|finding| finding.code).collect()
     }
@@ -224,7 +239,7 @@ fn names_stand_for_what_exists() {
         world.codes(),
         [Code::NameWithoutInode, Code::NameWithoutFile]
     );
-    assert!(world.findings().iter().all(|found| found.repair.is_empty()));
+    assert_eq!(world.ended_names(), ["gone Moved", "lost Moved"]);
     // Once a snapshot is marked, its file may already be destroyed.
     let mut going = snapshot(ROOT, "going", file(3, 5), true);
     going.collecting = true;
@@ -240,6 +255,42 @@ fn names_stand_for_what_exists() {
         Code::NameWithoutFile,
     ];
     assert_eq!(world.codes(), codes);
+    assert_eq!(world.ended_names(), ["gone Removed", "lost Moved"]);
+}
+
+#[test]
+fn a_repair_keeps_the_name_that_the_inode_expects() {
+    let mut world = World::sound();
+    world.claims.push(named(ROOT, "f moved", file(1, 1)));
+    world
+        .claims
+        .push(snapshot(ROOT, "g deleted", file(2, 1), true));
+    world.claims.push(named(dir(3, 1), "d moved", dir(1, 1)));
+    let ended = ["d moved Moved", "g deleted Moved", "f moved Moved"];
+    assert_eq!(world.ended_names(), ended);
+}
+
+#[test]
+fn directories_that_the_root_cannot_reach_are_found() {
+    let (a, b, c) = (dir(2, 5), dir(3, 6), dir(1, 7));
+    let mut world = World::sound();
+    for (inode, text, parent) in [(a, "a", b), (b, "b", a), (c, "c", b)] {
+        world.add_directory(inode, parent);
+        world.claims.push(named(parent, text, inode));
+        world.cdc.parents.push((inode, parent));
+    }
+    assert_eq!(world.codes(), [Code::ParentsLoop]);
+    assert_eq!(world.ended_names(), ["b Moved"], "one name of the loop");
+
+    let mut world = World::sound();
+    world.forget("d");
+    world.claims.push(snapshot(ROOT, "d", dir(1, 1), true));
+    assert_eq!(world.codes(), [Code::DirectoryWithoutName]);
+    assert_eq!(world.ended_names(), ["d Moved"]);
+
+    let mut world = World::sound();
+    world.inodes.push(PresentInode::Removed { inode: a });
+    assert_eq!(world.findings()[0].repair, [RepairStep::Revive { dir: a }]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub(crate) fn apply(
     let step = first(store, &operation)?;
     let transaction = Transaction {
         request,
-        began: context.now,
+        began: context.steady,
         operation,
         serial: 0,
         step,
@@ -56,7 +56,7 @@ pub(crate) fn refuse(
         return Ok(known);
     }
     let outcome = TransactionOutcome::Refused(refusal);
-    outcomes::remember_finished(store, request, &outcome, context.now)?;
+    outcomes::remember_finished(store, request, &outcome, context.steady)?;
     Ok(CdcAnswer::Finished { request, outcome })
 }
 

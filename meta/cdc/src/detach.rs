@@ -24,7 +24,7 @@ pub(crate) fn refused(
     refusal: Refusal,
     context: ApplyContext,
 ) -> Result<NextAction, Fault> {
-    let patient = context.now.ms_since(transaction.began) < DETACH_WAIT_MS;
+    let patient = context.steady.ms_since(transaction.began) < DETACH_WAIT_MS;
     Ok(match (refusal, leaving, patient) {
         (Refusal::Locked, _, true) => NextAction::To(step(store, dir)?),
         (Refusal::NotEmpty, true, true) => NextAction::To(step(store, dir)?),

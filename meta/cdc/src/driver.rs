@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
-use eggs_machine::{CommandHeader, Fault, StoreRead};
+use eggs_machine::{ClockReading, CommandHeader, Fault, StoreRead};
 use eggs_proto::shard::ShardCall;
 use eggs_proto::{Refusal, RequestId, Time, TransactionId};
 
@@ -29,8 +29,8 @@ const LOCK_WAIT: Duration = Duration::from_millis(LOCK_WAIT_MS);
 /// The clocks of the leader.
 #[derive(Clone, Copy, Debug)]
 pub struct DriverClocks {
-    /// The wall clock, which log time follows.
-    pub wall: Time,
+    /// The clocks of the coordinator's group.
+    pub group: ClockReading,
     /// The monotonic clock, as the time since any fixed moment.
     pub monotonic: Duration,
 }
@@ -101,7 +101,7 @@ enum DriverTask {
     Report {
         done: CdcCommand,
         /// The earliest time for the log entry. It matters if the wall clock was set back: the
-        /// monotonic clock then ends the wait for a locked name, and log time must agree.
+        /// monotonic clock then ends the wait for a locked name, and steady time must agree.
         not_before: Time,
     },
 }
@@ -183,7 +183,10 @@ impl TransactionDriver {
             DriverTask::Send(step) => DriverAction::Ask(step.call()),
             DriverTask::Report { done, not_before } => {
                 let header = CommandHeader {
-                    now: clocks.wall.max(*not_before),
+                    clock: ClockReading {
+                        steady: clocks.group.steady.max(*not_before),
+                        ..clocks.group
+                    },
                     request: None, // the serial identifies a second copy
                 };
                 DriverAction::Propose(header, done.clone())
@@ -201,7 +204,7 @@ impl TransactionDriver {
             (StepOutcome::Refused(Refusal::Locked), Some(until)) => {
                 let since = *self.lock_wait.since.get_or_insert(clocks.monotonic);
                 let waited = clocks.monotonic.saturating_sub(since);
-                if clocks.wall >= until || waited >= LOCK_WAIT {
+                if clocks.group.steady >= until || waited >= LOCK_WAIT {
                     not_before = until;
                 } else {
                     let attempts = self.lock_wait.attempts;

@@ -314,9 +314,7 @@ mod tests {
         state::set_parent(&mut store, dir(2), dir(1));
         let mut repair = |dir, known, parent| {
             let command = CdcCommand::RepairParent { dir, known, parent }.encode();
-            let context = ApplyContext {
-                now: eggs_proto::Time(1),
-            };
+            let context = ApplyContext::at(eggs_proto::Time(1));
             match CdcMachine.apply(&mut store, context, &command) {
                 Ok(Outcome::Accepted(bytes)) => match CdcAnswer::decode(&bytes) {
                     Some(CdcAnswer::Repaired(answer)) => answer,

@@ -68,7 +68,7 @@ pub use machine::CdcMachine;
 pub use next::{NextStep, next_step, pending};
 pub use views::{StuckTransaction, parent_of, parents, recorded, status, stuck};
 
-/// How long a transaction waits for a locked name, in milliseconds of log time.
+/// How long a transaction waits for a locked name, in milliseconds of steady time.
 pub const LOCK_WAIT_MS: u64 = 10_000;
 /// How long a transaction waits for a directory with a locked name in it, in milliseconds of log
 /// time since its start. The wait is short, because the holder of that lock may wait for a name

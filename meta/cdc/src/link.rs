@@ -46,7 +46,7 @@ pub(crate) fn advance(
     context: ApplyContext,
 ) -> NextAction {
     let file = link.file;
-    let waited_ms = context.now.ms_since(transaction.began);
+    let waited_ms = context.steady.ms_since(transaction.began);
     match (transaction.step, outcome) {
         (
             step @ (TransactionStep::LockSource | TransactionStep::LockTarget { .. }),
@@ -105,7 +105,7 @@ pub(crate) fn reference_refused(
     refusal: Refusal,
     context: ApplyContext,
 ) -> NextAction {
-    let waited_ms = context.now.ms_since(transaction.began);
+    let waited_ms = context.steady.ms_since(transaction.began);
     if refusal == Refusal::Locked && waited_ms < DETACH_WAIT_MS {
         NextAction::To(TransactionStep::AddReference { file })
     } else {

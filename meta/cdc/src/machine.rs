@@ -2,8 +2,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{
-    ApplyContext, Fault, Outcome, PutRow, RestoredRow, StateMachine, Store, StoreRead,
-    decode_command, to_bytes,
+    ApplyContext, Fault, Outcome, StateMachine, Store, StoreRead, decode_command, to_bytes,
 };
 use eggs_proto::cdc::CdcOperation;
 use eggs_proto::{Time, TransactionId, encode};
@@ -47,13 +46,8 @@ impl StateMachine for CdcMachine {
         restore::is_empty(store)
     }
 
-    fn restored(
-        &self,
-        _now: Time,
-        row: RestoredRow<'_>,
-        put: &mut PutRow<'_>,
-    ) -> Result<(), Fault> {
-        restore::take(row, put)
+    fn skip_ids(&self, store: &mut dyn Store, date: Time) -> Result<(), Fault> {
+        restore::skip_ids(store, date)
     }
 }
 
@@ -72,7 +66,7 @@ fn step_done(
     if transaction.step.is_decided()
         && let StepOutcome::Refused(refusal) = &outcome
     {
-        let record = StuckTransaction::new(id, &transaction, refusal.clone(), context.now);
+        let record = StuckTransaction::new(id, &transaction, refusal.clone(), context.steady);
         store.put(keys::STUCK, &keys::stuck(id), &to_bytes(&record));
         if transaction.outcome == Some(TransactionOutcome::Done) {
             transaction.outcome = Some(TransactionOutcome::Stuck);
@@ -146,6 +140,6 @@ fn finish(
     let request = transaction.request;
     store.delete(keys::TRANSACTIONS, &keys::transaction(id));
     state::count(store, keys::ENDED)?;
-    outcomes::remember_finished(store, request, &outcome, context.now)?;
+    outcomes::remember_finished(store, request, &outcome, context.steady)?;
     Ok(CdcAnswer::Finished { request, outcome })
 }

@@ -20,7 +20,7 @@ pub(crate) fn advance(
         }
         (TransactionStep::Create { dir }, _) => NextAction::To(TransactionStep::Link { dir }),
         (step @ TransactionStep::Link { .. }, StepOutcome::Refused(Refusal::Locked))
-            if context.now.ms_since(transaction.began) < LOCK_WAIT_MS =>
+            if context.steady.ms_since(transaction.began) < LOCK_WAIT_MS =>
         {
             NextAction::To(step)
         }

@@ -15,7 +15,7 @@ pub(crate) fn advance(
     outcome: StepOutcome,
     context: ApplyContext,
 ) -> Result<NextAction, Fault> {
-    let waited_ms = context.now.ms_since(transaction.began);
+    let waited_ms = context.steady.ms_since(transaction.began);
     Ok(match (transaction.step, outcome) {
         (TransactionStep::LockSource, StepOutcome::DentryLocked(Some(dir))) => {
             transaction.source = Some(dir);

@@ -39,7 +39,7 @@ pub(crate) fn advance(
     outcome: StepOutcome,
     context: ApplyContext,
 ) -> Result<NextAction, Fault> {
-    let waited_ms = context.now.ms_since(transaction.began);
+    let waited_ms = context.steady.ms_since(transaction.began);
     match (transaction.step, outcome) {
         (
             step @ (TransactionStep::LockSource | TransactionStep::LockTarget { .. }),

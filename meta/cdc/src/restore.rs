@@ -6,14 +6,11 @@
 use std::ops::ControlFlow;
 
 use eggs_machine::{
-    Fault, PutRow, RestoredRow, Scan, ScanDirection, StoreRead, StoredNumber, from_bytes, to_bytes,
+    Fault, IdSpace, Scan, ScanDirection, Store, StoreRead, StoredNumber, skipped_id, to_bytes,
 };
+use eggs_proto::Time;
 
-use crate::keys;
-
-/// The gap left in the numbers of directories. It is a multiple of the number of shards, so that
-/// new directories still go to all shards in turn.
-const JUMP: u64 = 1 << 32;
+use crate::{keys, state};
 
 /// Returns true if there is no directory besides root, and no transaction.
 pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
@@ -33,15 +30,18 @@ pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
     Ok(!found)
 }
 
-/// Restores one row.
-pub(crate) fn take(row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Result<(), Fault> {
-    let RestoredRow { table, key, value } = row;
-    if table == keys::COUNTERS && key == keys::NAMED {
-        let StoredNumber(named) = from_bytes(value)?;
-        let named = StoredNumber(named.saturating_add(JUMP));
-        put(table, key, &to_bytes(&named));
-    } else {
-        put(table, key, value);
+/// Skips the numbers that a lost state may have given to directories and transactions.
+pub(crate) fn skip_ids(store: &mut dyn Store, date: Time) -> Result<(), Fault> {
+    let named = state::counter(store, keys::NAMED)?;
+    let begun = state::counter(store, keys::BEGUN)?;
+    let running = begun.saturating_sub(state::counter(store, keys::ENDED)?);
+    let begun = skipped_id(begun, IdSpace::Wide, date);
+    for (key, number) in [
+        (keys::NAMED, skipped_id(named, IdSpace::Narrow, date)),
+        (keys::BEGUN, begun),
+        (keys::ENDED, begun - running),
+    ] {
+        store.put(keys::COUNTERS, key, &to_bytes(&StoredNumber(number)));
     }
     Ok(())
 }

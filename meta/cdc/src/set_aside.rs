@@ -19,7 +19,7 @@ pub(crate) fn advance(
     context: ApplyContext,
 ) -> NextAction {
     use TransactionStep::{EnterDraft, LockPlace, SettleDraft};
-    let waited_ms = context.now.ms_since(transaction.began);
+    let waited_ms = context.steady.ms_since(transaction.began);
     match (transaction.step, outcome) {
         (LockPlace, StepOutcome::Refused(Refusal::Locked)) if waited_ms < LOCK_WAIT_MS => {
             NextAction::To(LockPlace)

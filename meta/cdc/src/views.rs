@@ -18,7 +18,7 @@ use crate::{CdcAnswer, keys, state};
 pub struct StuckTransaction {
     /// The transaction.
     pub transaction: TransactionId,
-    /// Log time of the refusal.
+    /// Steady time of the refusal.
     pub time: Time,
     /// The record of the transaction, as text.
     pub record: String,

@@ -127,6 +127,10 @@ impl AuditedChange {
             | C::DropReference(_)
             | C::ReportReferences(_)
             | C::AssignToHdd(_)
+            | C::RelinkExtent(_)
+            | C::DiscardUnnamed(_)
+            | C::MarkBlocks(_)
+            | C::ConvertExtent(_)
             | C::SetLocks(_)
             | C::Commit(CommitContent { draft: Some(_), .. })
             | C::SettleReferences(_) => None,

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow};
-use eggs_cluster::ClusterClient;
-use eggs_host::{DataDirectory, NodePlan, ReplicaHost};
+use eggs_cluster::{ClusterClient, report_activity};
+use eggs_host::{DataDirectory, NodePlan, RecoveryAgent, ReplicaHost};
 use eggs_machine::TableSpec;
 use eggs_obs::{Health, Metrics, http};
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::lost_store::STORE;
 use eggs_raft::{AddressLookup, GroupSpec, Node, NodeConfig, RpcTransport};
-use eggs_rpc::{Client, ClientLimits, Server, ServerLimits};
+use eggs_rpc::{ActivityMeter, Client, ClientLimits, Server, ServerLimits};
 use futures::FutureExt as _;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -38,6 +38,7 @@ pub(crate) struct ProcessParts {
     /// The first members of new groups.
     pub members: BTreeSet<NodeId>,
     pub metrics: Metrics,
+    pub meter: ActivityMeter,
     pub health: Health,
     pub fault: FaultBox,
     pub stop: CancellationToken,
@@ -83,7 +84,7 @@ impl RunningServer {
 
 impl ProcessParts {
     pub fn new(
-        config: ServerConfig,
+        mut config: ServerConfig,
         role: ProcessRole,
         program: &'static str,
     ) -> anyhow::Result<Self> {
@@ -93,6 +94,8 @@ impl ProcessParts {
             cluster: None,
         };
         let identity = directory.claim()?;
+        let recovery = RecoveryAgent::open(&directory, &identity)?;
+        config.credentials = config.credentials.behind(recovery.gate());
         let members = match config.beginning {
             InitialMembership::Founder => config
                 .peers
@@ -113,11 +116,15 @@ impl ProcessParts {
                 directory,
                 identity,
                 cluster,
+                recovery,
                 rebuild_empty_after: config.rebuild_empty_after,
                 is_alone: false,
+                listen: config.listen,
+                advertised: *config.peers.get(&config.id).unwrap_or(&config.listen),
             },
             members,
             metrics: Metrics::new(program),
+            meter: ActivityMeter::default(),
             health: Health::default(),
             fault: FaultBox::default(),
             stop: CancellationToken::new(),
@@ -137,6 +144,7 @@ impl ProcessParts {
         let router = program.router.clone();
         let server = Server::bind(self.config.listen, credentials, limits, router)
             .context("choose another address with --listen, or stop what uses this one")?
+            .metered(self.meter.clone())
             .encrypting(self.config.encryption);
         let http = match self.config.http {
             Some(address) => Some(
@@ -187,6 +195,8 @@ impl ProcessParts {
         let (tasks, serving) = (&background.tasks, &background.serving);
         let host = &self.host;
         host.spawn_reports(&node, reached.to_string(), http_address, tasks, serving);
+        let (cluster, id, meter) = (host.cluster.clone(), node.id(), self.meter.clone());
+        background.spawn(|stop| report_activity(cluster, id, meter, stop));
         let (cluster, identity) = (host.cluster.clone(), host.identity.clone());
         let confirming = identity::confirm_again(cluster, identity, self.fault.clone());
         background.spawn(|stop| async move {

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 
 use eggs_cluster::ClusterClient;
 use eggs_cluster::access::AuditLog;
+use eggs_host::RecoveryAgent;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::settings::RateLimits;
@@ -46,13 +47,15 @@ pub(crate) trait MessageService: Send + Sync + 'static {
 pub(crate) struct RequestRouter<S> {
     pub service: S,
     pub node: OnceLock<Arc<Node>>,
+    recovery: Arc<RecoveryAgent>,
 }
 
 impl<S: MessageService> RequestRouter<S> {
-    pub fn new(service: S) -> Arc<Self> {
+    pub fn new(service: S, recovery: Arc<RecoveryAgent>) -> Arc<Self> {
         Arc::new(Self {
             service,
             node: OnceLock::new(),
+            recovery,
         })
     }
 }
@@ -79,6 +82,7 @@ impl<S: MessageService> RequestRouter<S> {
             MessageKind::Meta => {
                 let answer = match decode_request(&request.body) {
                     Ok(MetaRequest::Hold { ms }) => self.service.pause_transactions(node, ms),
+                    Ok(MetaRequest::Recovery(step)) => self.recovery.answer(Some(node), step).await,
                     Ok(asked) => node.handle_meta(asked, request.deadline.into_std()).await,
                     Err(error) => Err(error),
                 };

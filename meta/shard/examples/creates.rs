@@ -69,7 +69,7 @@ fn create(store: &MemoryStore, at: u64) -> Command {
         sequence: at,
     });
     Command {
-        header: CommandHeader { now, request },
+        header: CommandHeader::at(now, request),
         body: encode(&command),
     }
 }

@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | counters | `usage` | [`ShardCounters`](crate::records::ShardCounters) |
 //! | counters | `recount` | [`RunningRecount`](crate::state::RunningRecount), if there is one |
+//! | counters | `relinks` | the number of relinked extents, if there are any |
 //! | inodes | inode | [`InodeRecord`](crate::records::InodeRecord) |
 //! | dentries | directory, hash, name | [`DentryRecord`](crate::records::DentryRecord) |
 //! | snapshots | directory, hash, name, 0, created |
@@ -23,6 +24,7 @@
 //! | references_dirty | file of another shard, reference | the same, to be reported |
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
 //! | drafts | directory or file | [`DraftList`](crate::state::DraftList) |
+//! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
 //! Names contain no zero byte, so the zero after the name keeps the snapshots of a name together.
@@ -67,6 +69,8 @@ pub const REFERENCES_DIRTY: Table = Table(31);
 pub const LOCKS: Table = Table(32);
 /// Index of drafts by their directory, and by the file that they replace.
 pub const DRAFTS: Table = Table(33);
+/// Forwards that are not yet stored on disks.
+pub const FORWARDS: Table = Table(34);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -93,6 +97,7 @@ pub const TABLES: &[TableSpec] = &[
     spec(REFERENCES_DIRTY, "references_dirty"),
     spec(LOCKS, "locks"),
     spec(DRAFTS, "drafts"),
+    spec(FORWARDS, "forwards"),
     #[cfg(feature = "next-level")]
     spec(NEXT_LEVEL, "next_level"),
 ];
@@ -105,6 +110,8 @@ const fn spec(table: Table, name: &'static str) -> TableSpec {
 pub const USAGE: &[u8] = b"usage";
 /// The state of a running recount, in [`COUNTERS`].
 pub const RECOUNT: &[u8] = b"recount";
+/// The number of relinked extents, in [`COUNTERS`].
+pub const RELINKS: &[u8] = b"relinks";
 
 /// Key of an inode. It is also the prefix of all rows that belong to the inode.
 pub fn inode(id: InodeId) -> [u8; 8] {
@@ -144,6 +151,11 @@ pub fn transient(deadline: Time, file: InodeId) -> [u8; 16] {
 /// Key of a block in the garbage.
 pub fn garbage(block: BlockId) -> [u8; 8] {
     block.0.to_be_bytes()
+}
+
+/// Key of a forward.
+pub fn forward(number: BlockId) -> [u8; 8] {
+    number.0.to_be_bytes()
 }
 
 /// Key in the index of block services.
@@ -236,6 +248,11 @@ pub fn parse_transient(key: &[u8]) -> Result<(Time, InodeId), Fault> {
 /// Reads [`garbage`].
 pub fn parse_garbage(key: &[u8]) -> Result<BlockId, Fault> {
     Ok(BlockId(number(key, "garbage")?))
+}
+
+/// Reads [`forward`].
+pub fn parse_forward(key: &[u8]) -> Result<BlockId, Fault> {
+    Ok(BlockId(number(key, "forward")?))
 }
 
 /// Reads [`service_file`].

@@ -36,6 +36,7 @@ mod query;
 mod quota;
 mod random;
 mod records;
+pub mod relink;
 mod restore;
 mod result;
 mod state;
@@ -53,7 +54,7 @@ pub use machine::ShardMachine;
 pub use operation::growth;
 pub use placement::share::{DiskWatch, Share, Shares};
 pub use prepare::{PrepareContext, prepare};
-pub use query::{QueryContext, query};
+pub use query::{QueryContext, needs_time, query};
 pub use quota::quota_charge;
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ impl StateMachine for ShardMachine {
         command: &[u8],
     ) -> Result<Outcome, Fault> {
         let command: ShardCommand = decode_command("a shard", command)?;
-        let mut state = ShardState::new(self.shard, context.now, store)?;
+        let mut state = ShardState::new(self.shard, context, store)?;
         let answer: Result<ShardReply, Refusal> = match apply(&mut state, command) {
             Ok(reply) => {
                 state.finish();
@@ -46,6 +46,10 @@ impl StateMachine for ShardMachine {
 
     fn is_empty(&self, store: &dyn StoreRead) -> Result<bool, Fault> {
         restore::is_empty(store)
+    }
+
+    fn skip_ids(&self, store: &mut dyn Store, date: Time) -> Result<(), Fault> {
+        restore::skip_ids(self.shard, store, date)
     }
 
     fn restored(&self, now: Time, row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Result<(), Fault> {

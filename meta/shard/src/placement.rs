@@ -18,8 +18,8 @@ use std::collections::BTreeSet;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, ClusterMap, FailureDomainId, MostFree, PLACEMENT_SLACK_BYTES,
-    Refusal, Scheme, StorageClass,
+    BlockServiceId, BlockServiceInfo, ClusterMap, FailureDomainId, MostFree, Refusal, Scheme,
+    StorageClass,
 };
 
 use crate::random::PlacementRandom;
@@ -101,10 +101,8 @@ pub(crate) fn place_some(
 impl PlacementRequest<'_> {
     /// Returns true if a service of this class can take a block.
     fn fits(&self, info: &BlockServiceInfo, class: StorageClass) -> bool {
-        let space = self.block_bytes.saturating_add(PLACEMENT_SLACK_BYTES);
         info.class == class
-            && info.state.takes_writes()
-            && info.available_bytes >= space
+            && info.has_room_for(self.block_bytes)
             && !self.exclude.contains(&info.service)
             && !self.occupied.contains(&info.domain)
             && (self.usable)(info.service)
@@ -206,6 +204,7 @@ mod simulation;
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::PLACEMENT_SLACK_BYTES;
     use std::collections::BTreeMap;
 
     use eggs_proto::ServiceState;

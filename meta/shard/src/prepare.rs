@@ -42,7 +42,7 @@ pub struct PrepareContext<'a> {
     pub entropy: [u8; 32],
     /// The role of the sender.
     pub origin: PeerRole,
-    /// The leader's clock.
+    /// The date of the cluster.
     pub now: Time,
 }
 

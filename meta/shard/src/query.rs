@@ -15,9 +15,16 @@ pub struct QueryContext<'a> {
     pub keys: &'a dyn Fn(BlockServiceId) -> Option<ServiceKey>,
     /// The role of the sender.
     pub origin: PeerRole,
-    /// The clock of the replica that answers. Log time stands still while no change is applied, but
-    /// deadlines pass.
+    /// The steady time of the replica that answers. Deadlines pass while no change is applied.
     pub now: Time,
+}
+
+/// Returns true if the answer to a query depends on [`QueryContext::now`].
+pub const fn needs_time(query: &Q) -> bool {
+    matches!(
+        query,
+        Q::Extents { .. } | Q::VisitTransients { .. } | Q::TestLock { .. } | Q::Usage
+    )
 }
 
 /// Answers a query from a consistent view.
@@ -82,6 +89,7 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
             client,
             wanted,
         } => queries::test_lock::answer(read, (*file, *client), *wanted, context.now),
+        Q::Owners { file } => queries::owners::answer(read, *file),
         Q::Usage => queries::usage::answer(read, context.now),
     }
 }

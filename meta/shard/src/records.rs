@@ -269,6 +269,7 @@ pub enum LockedFor {
 pub struct SnapshotRecord {
     pub(crate) inode: InodeId,
     pub(crate) removed: Time,
+    pub(crate) removed_steady: Time,
     pub(crate) owned: bool,
     pub(crate) collecting: bool,
     /// The reference to a file of another shard, if the snapshot owns it by one.
@@ -280,6 +281,7 @@ pub struct SnapshotRecord {
 struct SnapshotForm {
     inode: InodeId,
     removed: Time,
+    removed_steady: Time,
     owned: OwnedForm,
     collecting: bool,
 }
@@ -297,6 +299,7 @@ impl From<SnapshotRecord> for SnapshotForm {
         let SnapshotRecord {
             inode,
             removed,
+            removed_steady,
             owned,
             collecting,
             reference,
@@ -304,6 +307,7 @@ impl From<SnapshotRecord> for SnapshotForm {
         Self {
             inode,
             removed,
+            removed_steady,
             owned: match (owned, reference) {
                 (false, _) => OwnedForm::No,
                 (true, None) => OwnedForm::Yes,
@@ -319,6 +323,7 @@ impl From<SnapshotForm> for SnapshotRecord {
         let SnapshotForm {
             inode,
             removed,
+            removed_steady,
             owned,
             collecting,
         } = form;
@@ -330,6 +335,7 @@ impl From<SnapshotForm> for SnapshotRecord {
         Self {
             inode,
             removed,
+            removed_steady,
             owned,
             collecting,
             reference,

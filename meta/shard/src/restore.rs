@@ -10,16 +10,24 @@
 use std::ops::ControlFlow;
 
 use eggs_machine::{
-    Fault, PutRow, RestoredRow, Scan, ScanDirection, StoreRead, Table, from_bytes, to_bytes,
+    Fault, IdSpace, PutRow, RestoredRow, Scan, ScanDirection, Store, StoreRead, Table, from_bytes,
+    skipped_id, to_bytes,
 };
-use eggs_proto::{InodeId, Time};
+use eggs_proto::{InodeId, ShardId, Time};
 
 use crate::keys;
-use crate::records::{InodeRecord, ShardCounters};
-use crate::state::{TreeChild, TreeDirty, has_reports};
+use crate::records::InodeRecord;
+use crate::state::{StateReader, TreeChild, TreeDirty, has_reports};
 
-/// The gap left in the numbers of inodes and blocks. No shard uses as many between two backups.
-const JUMP: u64 = 1 << 32;
+/// Skips the numbers of inodes and blocks that a lost state may have used. A shard that was never
+/// changed needs that, too.
+pub(crate) fn skip_ids(shard: ShardId, store: &mut dyn Store, date: Time) -> Result<(), Fault> {
+    let mut counters = StateReader::new(shard, &*store).counters()?;
+    counters.next_inode = skipped_id(counters.next_inode, IdSpace::Narrow, date);
+    counters.next_block = skipped_id(counters.next_block, IdSpace::Wide, date);
+    store.put(keys::COUNTERS, keys::USAGE, &to_bytes(&counters));
+    Ok(())
+}
 
 /// Returns true if the shard has no inodes besides root, no dentries, extents or garbage.
 pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
@@ -65,13 +73,6 @@ fn each_key(
 /// Restores one row.
 pub(crate) fn take(now: Time, row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Result<(), Fault> {
     let RestoredRow { table, key, value } = row;
-    if table == keys::COUNTERS && key == keys::USAGE {
-        let mut counters: ShardCounters = from_bytes(value)?;
-        counters.next_inode = counters.next_inode.saturating_add(JUMP);
-        counters.next_block = counters.next_block.saturating_add(JUMP);
-        put(table, key, &to_bytes(&counters));
-        return Ok(());
-    }
     if table == keys::TREE_DIRTY || table == keys::TREE_WANTED {
         put(table, key, &to_bytes(&TreeDirty(now)));
         return Ok(());

@@ -47,6 +47,8 @@ pub(crate) struct Bench {
     pub(crate) store: MemoryStore,
     /// The leader's clock.
     pub(crate) now: Time,
+    /// How far the date of the cluster is ahead of `now`.
+    pub(crate) date_ahead_ms: u64,
     pub(crate) map: ClusterMap,
     sequence: u64,
     dangling_directories: bool,
@@ -103,6 +105,7 @@ impl Bench {
             machine: ShardMachine { shard },
             store: MemoryStore::default(),
             now: Time(1_000_000),
+            date_ahead_ms: 0,
             map: map_of(16),
             sequence: 0,
             dangling_directories: false,
@@ -155,7 +158,10 @@ impl Bench {
     /// Applies a command under a request id.
     pub(crate) fn apply(&mut self, command: &ShardCommand, sequence: u64) -> Answer {
         let header = CommandHeader {
-            now: self.now,
+            clock: eggs_machine::ClockReading {
+                date: self.now.plus_ms(self.date_ahead_ms),
+                steady: self.now,
+            },
             request: Some(RequestId {
                 client: 7,
                 sequence,

@@ -60,7 +60,7 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
     let command: ShardCommand = eggs_shard::prepare(SHARD, store, &context, change.into())
         .unwrap()
         .unwrap();
-    let context = ApplyContext { now: NOW };
+    let context = ApplyContext::at(NOW);
     let outcome = MACHINE.apply(store, context, &encode(&command)).unwrap();
     let Outcome::Accepted(reply) = outcome else {
         panic!("{outcome:?}")
@@ -75,10 +75,18 @@ fn next_file(store: &mut MemoryStore) -> InodeId {
 }
 
 #[test]
-fn nothing_is_named_again() {
-    let before = next_file(&mut golden()).counter();
-    let after = next_file(&mut restored(&golden())).counter();
-    assert_eq!(after - before, 1 << 32);
+fn no_number_is_given_twice_after_restores_of_one_backup() {
+    for backup in [golden(), MemoryStore::default()] {
+        let after_restore = |date| {
+            let mut store = restored(&backup);
+            MACHINE.skip_ids(&mut store, Time(date)).unwrap();
+            next_file(&mut store).counter()
+        };
+        let before = next_file(&mut backup.clone()).counter();
+        assert_eq!(after_restore(0) - before, 1 << 32, "with a wrong clock");
+        let today = 1_800_000_000_000;
+        assert!(after_restore(today + 1000) > after_restore(today) + 1000);
+    }
 }
 
 #[test]

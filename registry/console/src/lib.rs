@@ -9,6 +9,7 @@
 //! **Invariant:** a page of another site cannot change anything: see [`session`].
 
 mod answer;
+mod damaged;
 mod disks;
 mod files;
 mod inspect;
@@ -21,10 +22,12 @@ mod session;
 mod work;
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
+use axum::http::HeaderMap;
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use eggs_client::{Client, ClientConfig};
 use eggs_proto::Time;
@@ -33,7 +36,7 @@ use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
 
 use answer::ApiError;
 use jobs::JobList;
-use session::UsedCodes;
+use session::{DashboardSession, UsedCodes};
 
 /// All paths of the console begin with this.
 pub const PREFIX: &str = "/api/v1/console/";
@@ -85,6 +88,7 @@ impl Console {
             .route("/files", get(files::list))
             .route("/deleted", get(files::list_deleted))
             .route("/file", get(inspect::inspect))
+            .route("/damaged", get(damaged::list))
             .route("/restore", post(restore::restore))
             .route("/jobs", get(jobs::list))
             .route("/policies", get(policies::show).post(policies::change))
@@ -97,6 +101,16 @@ impl Console {
         Router::new().nest(PREFIX.trim_end_matches('/'), api)
     }
 
+    /// Answers with `read` if the request has the session of an operator, and refuses it if not.
+    /// It does not check the origin, so `read` must not change state.
+    pub fn for_operators(&self, headers: &HeaderMap, read: impl FnOnce() -> Response) -> Response {
+        let session = DashboardSession::verify(headers, self);
+        match session.and_then(|session| session.operators_only()) {
+            Ok(()) => read(),
+            Err(refused) => refused.into_response(),
+        }
+    }
+
     /// Returns a client of the cluster, and a share of the request limit.
     async fn client(&self) -> Result<(&Client, SemaphorePermit<'_>), ApiError> {
         let permit = self.requests.acquire().await;
@@ -107,10 +121,7 @@ impl Console {
     }
 }
 
-/// The wall clock's time.
+/// The date of the cluster.
 fn now() -> Time {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    Time(since.map_or(0, |since| {
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-    }))
+    eggs_rpc::clock::date()
 }

@@ -29,6 +29,13 @@ pub(crate) fn encode(name: &Name) -> String {
     percent_encode(name.as_bytes(), KEPT).to_string()
 }
 
+/// Encodes a whole path.
+pub(crate) fn encode_path(path: &[u8]) -> String {
+    let names = path.split(|byte| *byte == b'/');
+    let names = names.map(|name| percent_encode(name, KEPT).to_string());
+    names.collect::<Vec<_>>().join("/")
+}
+
 /// A name for people.
 pub(crate) fn show(name: &[u8]) -> String {
     String::from_utf8_lossy(name).into_owned()

@@ -43,6 +43,16 @@ pub(crate) struct DashboardSession {
 }
 
 impl DashboardSession {
+    /// Verifies the cookie of a request.
+    pub(crate) fn verify(headers: &HeaderMap, console: &Console) -> Result<Self, ApiError> {
+        let token = cookie(headers)
+            .and_then(|text| {
+                DashboardToken::verify(TokenKind::Session, text, &console.secret, now()).ok()
+            })
+            .ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "sign in first"))?;
+        Ok(Self { token })
+    }
+
     /// Refuses people without the cluster secret.
     pub(crate) fn operators_only(&self) -> Result<(), ApiError> {
         match self.token.role {
@@ -66,12 +76,7 @@ impl FromRequestParts<Arc<Console>> for DashboardSession {
         if parts.method != Method::GET {
             check_origin(&parts.headers)?;
         }
-        let token = cookie(&parts.headers)
-            .and_then(|text| {
-                DashboardToken::verify(TokenKind::Session, text, &console.secret, now()).ok()
-            })
-            .ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "sign in first"))?;
-        Ok(Self { token })
+        Self::verify(&parts.headers, console)
     }
 }
 

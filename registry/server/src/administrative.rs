@@ -2,8 +2,9 @@
 
 use eggs_cluster::access::AuditLog;
 use eggs_proto::decode;
-use eggs_proto::registry::RegistryRequest;
-use eggs_registry_state::RegistryOutcome;
+use eggs_proto::registry::{RegistryRequest, Severity};
+use eggs_proto::settings::SettingChange;
+use eggs_registry_state::{ClusterEvent, EventKind, RegistryOutcome};
 use eggs_rpc::{Peer, Reply};
 
 use crate::leader_forwarding::is_forwarded;
@@ -22,6 +23,10 @@ impl AdministrativeAct {
             RegistryRequest::SetServiceState { service, state, .. } => {
                 ("set disk state", format!("{service} {state:?}"))
             }
+            RegistryRequest::NoteRecovery { plan, .. } => (
+                "recover from survivors",
+                format!("{} groups", plan.groups.len()),
+            ),
             RegistryRequest::Retire { node, .. } => ("retire process", node.to_string()),
             RegistryRequest::SetQuota { dir, limits, .. } => match limits {
                 Some(limits) => ("set quota", format!("{dir} {limits:?}")),
@@ -32,24 +37,34 @@ impl AdministrativeAct {
                 ("issue identity", identity.name.clone())
             }
             RegistryRequest::RevokeIdentity { name, .. } => ("revoke identity", name.clone()),
-            RegistryRequest::ChangeSetting { change, .. } => {
-                ("change setting", format!("{change:?}"))
-            }
+            RegistryRequest::ChangeSetting { change, .. } => describe_setting(change)?,
             RegistryRequest::RenewIdentity { .. }
             | RegistryRequest::Settings
+            | RegistryRequest::LastKnown
+            | RegistryRequest::LostProcesses
             | RegistryRequest::Work
+            | RegistryRequest::Data
+            | RegistryRequest::NoteData { .. }
+            | RegistryRequest::ReportReplicas { .. }
+            | RegistryRequest::Position { .. }
             | RegistryRequest::ReportWork { .. }
+            | RegistryRequest::Clock { .. }
             | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::Map { .. }
             | RegistryRequest::Keys
             | RegistryRequest::RegisterNode { .. }
+            | RegistryRequest::ClaimLocation { .. }
+            | RegistryRequest::Reviews
+            | RegistryRequest::Reviewed { .. }
             | RegistryRequest::Heartbeat { .. }
             | RegistryRequest::Health
             | RegistryRequest::Claim { .. }
             | RegistryRequest::Members { .. }
             | RegistryRequest::Space { .. }
             | RegistryRequest::Pace { .. }
+            | RegistryRequest::Describe { .. }
+            | RegistryRequest::Activity { .. }
             | RegistryRequest::Disks
             | RegistryRequest::Succeed { .. }
             | RegistryRequest::Confirm { .. }
@@ -60,6 +75,21 @@ impl AdministrativeAct {
             | RegistryRequest::Upgrade => return None,
         };
         Some(Self { event, subject })
+    }
+
+    /// The act for the log of events.
+    pub(crate) fn to_event(&self, peer: &Peer) -> ClusterEvent {
+        let mut detail = self.subject.clone();
+        if !is_forwarded(peer) {
+            detail += &format!(" ({} at {})", peer.program, peer.address.ip());
+        }
+        ClusterEvent {
+            kind: EventKind::Command,
+            severity: Severity::Ok,
+            node: None,
+            text: self.event.to_owned(),
+            detail,
+        }
     }
 
     /// Writes the act to the audit log if it succeeded. The process that the operator has asked
@@ -76,4 +106,26 @@ impl AdministrativeAct {
             self.note(peer, &outcome);
         }
     }
+}
+
+/// The event and the subject of a change; `None` if it is the progress of a collector.
+fn describe_setting(change: &SettingChange) -> Option<(&'static str, String)> {
+    Some(match change {
+        SettingChange::Pause { kind, ms: 0 } => ("resume work", kind.to_string()),
+        SettingChange::Pause { kind, ms } => ("pause work", format!("{kind} for {} s", ms / 1000)),
+        SettingChange::Throttle {
+            kind,
+            bytes_per_second,
+        } => match bytes_per_second {
+            Some(rate) => ("throttle work", format!("{kind} to {rate} bytes/s")),
+            None => ("throttle work", format!("{kind} to the default")),
+        },
+        SettingChange::Convert { path, .. } => ("convert files", path.clone()),
+        SettingChange::CancelConversion(scope) => ("cancel conversion", scope.dir.to_string()),
+        SettingChange::NoteBackup => ("back up metadata", "complete".to_owned()),
+        SettingChange::Limit { .. } | SettingChange::Watch(_) | SettingChange::Unwatch(_) => {
+            ("change setting", format!("{change:?}"))
+        }
+        SettingChange::Converted { .. } => return None,
+    })
 }

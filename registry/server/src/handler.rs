@@ -6,7 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use eggs_cluster::access::AuditLog;
 use eggs_cluster::program_version;
-use eggs_host::{NameBinding, ProcessIdentity, not_read};
+use eggs_host::{NameBinding, ProcessIdentity, RecoveryAgent, not_read};
 use eggs_machine::StoreRead;
 use eggs_proto::hello::Secret;
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};
@@ -29,8 +29,11 @@ use eggs_trace::name_request;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::administrative::AdministrativeAct;
+use crate::chronicle;
 use crate::config::UnknownProcess;
+use crate::last_known::last_known;
 use crate::leader_forwarding::LeaderForwarder;
+use crate::locations;
 use crate::members;
 use crate::queries;
 use crate::replica::Replica;
@@ -44,6 +47,7 @@ pub(crate) struct RegistryHandler {
     audit: AuditLog,
     /// The cluster secret.
     secret: Secret,
+    recovery: Arc<RecoveryAgent>,
 }
 
 struct StartedReplica {
@@ -65,11 +69,12 @@ pub(crate) fn standing(identity: &ProcessIdentity) -> Standing {
 }
 
 impl RegistryHandler {
-    pub(crate) fn new(standing: Standing, secret: Secret) -> Self {
+    pub(crate) fn new(standing: Standing, secret: Secret, recovery: Arc<RecoveryAgent>) -> Self {
         Self {
             standing: Mutex::new(standing),
             started: OnceLock::new(),
             audit: AuditLog::default(),
+            recovery,
             secret,
         }
     }
@@ -88,6 +93,10 @@ impl RegistryHandler {
         let asked = decode_request(&request.body)?;
         if asked == MetaRequest::Standing {
             return Ok(MetaReply::Standing(self.standing().clone()));
+        }
+        if let MetaRequest::Recovery(step) = asked {
+            let node = self.started.get().map(|started| &*started.node);
+            return self.recovery.answer(node, step).await;
         }
         match self.started.get() {
             Some(started) => {
@@ -124,6 +133,9 @@ impl RegistryHandler {
             MessageKind::Registry => {
                 let deadline = request.deadline.into_std();
                 let (act, outcome) = match decode_request::<RegistryRequest>(&request.body) {
+                    Ok(RegistryRequest::LastKnown) => {
+                        (None, last_known(&started.node, &started.replica).await)
+                    }
                     Ok(asked) => {
                         let act = AdministrativeAct::of(&asked);
                         let outcome = answer(&started.replica, peer.role, asked, deadline).await;
@@ -145,6 +157,9 @@ impl RegistryHandler {
                     return reply;
                 }
                 if let Some(act) = act {
+                    if outcome.is_ok() {
+                        chronicle::note_command(&started.replica, act.to_event(peer)).await;
+                    }
                     act.note(peer, &outcome);
                 }
                 Reply {
@@ -236,11 +251,31 @@ async fn answer(
     name_request(request.kind());
     match request {
         RegistryRequest::Map { known } => queries::map(replica, known, deadline).await,
+        RegistryRequest::Clock { report } => {
+            if report.is_some() {
+                servers_only(role)?;
+            }
+            crate::clock_reports::answer(replica, report)
+        }
         RegistryRequest::Health => queries::cluster_health(replica, deadline).await,
         RegistryRequest::Disks => queries::disks(replica, deadline).await,
         RegistryRequest::Pace { node, disks } => {
             servers_only(role)?;
             note_pace(replica, node, disks)
+        }
+        RegistryRequest::Describe {
+            id,
+            node,
+            description,
+        } => {
+            servers_only(role)?;
+            let command = RegistryCommand::Describe { node, description };
+            replica.propose(&command, Some(id), deadline).await
+        }
+        RegistryRequest::Activity { node, report } => {
+            servers_only(role)?;
+            leader_only(replica)?;
+            chronicle::receive_report(replica, node, report)
         }
         RegistryRequest::Keys => {
             servers_only(role)?;
@@ -300,6 +335,16 @@ async fn answer(
             let command = RegistryCommand::Claim { node, incarnation };
             replica.propose(&command, Some(id), deadline).await
         }
+        RegistryRequest::ClaimLocation { id, claim } => {
+            servers_only(role)?;
+            locations::claim(replica, id, claim, deadline).await
+        }
+        RegistryRequest::Reviews => locations::reviews(replica, deadline).await,
+        RegistryRequest::Reviewed { progress } => {
+            servers_only(role)?;
+            let command = RegistryCommand::NoteReview(progress);
+            replica.propose(&command, None, deadline).await
+        }
         RegistryRequest::Members { id, node, groups } => {
             servers_only(role)?;
             members::note(replica, (id, node), groups, deadline).await
@@ -352,6 +397,11 @@ async fn answer(
             let command = RegistryCommand::ChangeSetting(change);
             replica.propose(&command, Some(id), deadline).await
         }
+        RegistryRequest::Data => queries::data(replica, deadline).await,
+        RegistryRequest::NoteData { id, news } => {
+            servers_only(role)?;
+            crate::data_news::note(replica, id, news, deadline).await
+        }
         RegistryRequest::Work => queries::work(replica, deadline).await,
         RegistryRequest::ReportWork { node, progress } => {
             servers_only(role)?;
@@ -373,6 +423,14 @@ async fn answer(
             let command = RegistryCommand::RevokeIdentity { name };
             replica.propose(&command, Some(id), deadline).await
         }
+        RegistryRequest::ReportReplicas { node, report } => {
+            servers_only(role)?;
+            crate::replica_reports::note(replica, (node, report), deadline).await
+        }
+        RegistryRequest::Position { node } => {
+            servers_only(role)?;
+            crate::replica_reports::position(replica, node, deadline).await
+        }
         RegistryRequest::Space { id, node, report } => {
             servers_only(role)?;
             note_space(replica, (id, node), report, deadline).await
@@ -380,6 +438,13 @@ async fn answer(
         RegistryRequest::Program { id, node, program } => {
             servers_only(role)?;
             note_program(replica, (id, node), program, deadline).await
+        }
+        RegistryRequest::LastKnown => Err(CallError::NotHosted), // answered before
+        RegistryRequest::LostProcesses => queries::lost_processes(replica, deadline).await,
+        RegistryRequest::NoteRecovery { id, plan } => {
+            servers_only(role)?;
+            let command = RegistryCommand::NoteRecovery(plan);
+            replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::Upgrade => queries::upgrade(replica, deadline).await,
         RegistryRequest::RaiseLevel { id, level } => {

@@ -81,7 +81,12 @@ pub(crate) async fn confirm(config: &Config, host: &mut ReplicaHost) -> Result<(
         let founding_step = founding_step(host.identity.incarnation, &join_all(asking).await);
         let claimed = match (founding_step, config.beginning) {
             (FoundingStep::Found(founders), Beginning::Founder | Beginning::Anew)
-            | (FoundingStep::Founded(founders), _) => return host.settle(founders),
+            | (FoundingStep::Founded(founders), _) => {
+                if config.beginning == Beginning::Anew {
+                    host.begin_era()?;
+                }
+                return host.settle(founders);
+            }
             (FoundingStep::Found(_), Beginning::Joiner) => {
                 return Err(HostError::NothingLeft(config.place()));
             }

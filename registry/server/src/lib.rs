@@ -12,21 +12,28 @@
 // A server must not keep its data in memory.
 const _: () = assert!(!eggs_raft::SIMULATED);
 
+mod activity_reports;
 mod administrative;
+mod chronicle;
+mod clock_reports;
 mod config;
+mod data_news;
 mod disk_latencies;
 mod error;
 mod handler;
 mod heartbeats;
 mod http;
 mod identity;
+mod last_known;
 mod leader_forwarding;
+mod locations;
 mod members;
 mod observer;
 mod queries;
 mod rate_shares;
 mod remedies;
 mod replica;
+mod replica_reports;
 mod restricted;
 mod run;
 mod samples;

@@ -50,10 +50,18 @@ pub(crate) async fn identities(replica: &Replica, deadline: Instant) -> Registry
 /// The health findings.
 pub(crate) async fn cluster_health(replica: &Replica, deadline: Instant) -> RegistryOutcome {
     linearizable(replica, deadline, |store| {
-        let view = ClusterView::read(store)?;
+        let view = replica.view(store)?;
         let mut health = health(&view);
         ProcessManager::of_environment().adapt(&mut health.findings, &view.map);
         Ok(RegistryReply::Health(health))
+    })
+    .await
+}
+
+/// The numbers of damaged files, and the time of the last scrub.
+pub(crate) async fn data(replica: &Replica, deadline: Instant) -> RegistryOutcome {
+    linearizable(replica, deadline, |store| {
+        eggs_registry_state::data_status(store).map(RegistryReply::Data)
     })
     .await
 }
@@ -70,6 +78,14 @@ pub(crate) async fn disks(replica: &Replica, deadline: Instant) -> RegistryOutco
 pub(crate) async fn upgrade(replica: &Replica, deadline: Instant) -> RegistryOutcome {
     linearizable(replica, deadline, |store| {
         Ok(RegistryReply::Upgrade(upgrade_status(store)?))
+    })
+    .await
+}
+
+/// The processes that a recovery has left out and that are not replaced yet.
+pub(crate) async fn lost_processes(replica: &Replica, deadline: Instant) -> RegistryOutcome {
+    linearizable(replica, deadline, |store| {
+        eggs_registry_state::lost_processes(store).map(RegistryReply::LostProcesses)
     })
     .await
 }

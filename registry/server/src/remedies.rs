@@ -19,6 +19,8 @@ const REGISTRY_PORT: u16 = 10_001;
 const START: &str = "eggsrun --dir DIR start ";
 const STATUS: &str = "eggsrun --dir DIR status";
 const LOG: &str = "DIR/log/";
+const WITHOUT_SYSTEMD_START: &str = "  # without systemd, start it as you did before";
+const WITHOUT_SYSTEMD_LOG: &str = "  # without systemd, read its standard error";
 
 /// What starts the processes of this cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +54,16 @@ impl ProcessManager {
     /// Makes all remedies ready to be pasted into a shell.
     pub(crate) fn adapt(&self, findings: &mut [HealthFinding], map: &ClusterMap) {
         for finding in findings {
-            finding.remedy = self.command(&finding.remedy, map);
+            // A comment may follow the command, and end with another one after a colon.
+            let parts = finding.remedy.split_once("  # ");
+            let parts = parts.and_then(|(first, rest)| Some((first, rest.split_once(": ")?)));
+            finding.remedy = match parts {
+                Some((first, (condition, second))) => {
+                    let (first, second) = (self.command(first, map), self.command(second, map));
+                    format!("{first}  # {condition}: {second}")
+                }
+                None => self.command(&finding.remedy, map),
+            };
         }
     }
 
@@ -60,43 +71,46 @@ impl ProcessManager {
         if let Self::EggsRun(dir) = self {
             return with_eggsrun(remedy, dir, map);
         }
+        let command = Self::with_systemd(remedy, map);
+        // The packages are the best guess. The comment says what to do without them.
+        let otherwise = match self {
+            Self::Unknown if command.contains("systemctl") => WITHOUT_SYSTEMD_START,
+            Self::Unknown if command.contains("journalctl") => WITHOUT_SYSTEMD_LOG,
+            Self::Unknown | Self::Systemd | Self::EggsRun(_) => "",
+        };
+        command + otherwise
+    }
+
+    fn with_systemd(remedy: &str, map: &ClusterMap) -> String {
         if let Some(process) = remedy.strip_prefix(START) {
-            return self.elsewhere(process, OperatorTask::Start, map);
+            return Self::elsewhere(process, OperatorTask::Start, map);
         }
         if let Some((_, log)) = remedy.split_once(LOG) {
             let process = log.strip_suffix(".log").unwrap_or(log);
-            return self.elsewhere(process, OperatorTask::Log, map);
+            return Self::elsewhere(process, OperatorTask::Log, map);
         }
         if remedy == STATUS {
             // Only the registry says so, when it has no leader. A start does no harm to what runs.
             let nodes = map.nodes.iter().map(|info| info.node);
             let registry = nodes.filter(|node| node.role() == ProcessRole::Registry);
-            let start = |process: String| self.elsewhere(&process, OperatorTask::Start, map);
+            let start = |process: String| Self::elsewhere(&process, OperatorTask::Start, map);
             let starts: Vec<String> = registry.map(|node| start(node.to_string())).collect();
             if !starts.is_empty() {
                 return starts.join("; ");
             }
-            return self.elsewhere("shuckle0", OperatorTask::Start, map);
+            return Self::elsewhere("shuckle0", OperatorTask::Start, map);
         }
         remedy.replace("FILE", SECRET)
     }
 
     /// A command for a process that `eggsrun` does not know.
-    fn elsewhere(&self, process: &str, need: OperatorTask, map: &ClusterMap) -> String {
+    fn elsewhere(process: &str, need: OperatorTask, map: &ClusterMap) -> String {
         let digits = process.find(|letter: char| letter.is_ascii_digit());
         let (role, number) = process.split_at(digits.unwrap_or(process.len()));
         let unit = format!("eggs{role}@{number}");
-        let command = match (self, need) {
-            (Self::Systemd | Self::EggsRun(_), OperatorTask::Start) => {
-                format!("systemctl start {unit}")
-            }
-            (Self::Systemd | Self::EggsRun(_), OperatorTask::Log) => {
-                format!("journalctl --no-pager -n 50 -u {unit}")
-            }
-            // Whatever started the process, this shows whether it runs, and with which options.
-            (Self::Unknown, OperatorTask::Start | OperatorTask::Log) => {
-                format!("pgrep -af eggs{role}")
-            }
+        let command = match need {
+            OperatorTask::Start => format!("systemctl start {unit}"),
+            OperatorTask::Log => format!("journalctl --no-pager -n 50 -u {unit}"),
         };
         match host_of(process, map) {
             Some(host) => format!("ssh {host} {command}"),
@@ -196,25 +210,25 @@ mod tests {
                 "eggsrun --dir DIR start blocks3",
                 "eggsrun --dir '/my eggs' start blocks3",
                 "ssh fd00::3 systemctl start eggsblocks@3",
-                "ssh fd00::3 pgrep -af eggsblocks",
+                "ssh fd00::3 systemctl start eggsblocks@3  # without systemd, start it as you did before",
             ),
             (
                 "eggsrun --dir DIR start blocks0",
                 "eggsrun --dir '/my eggs' start blocks0",
                 "systemctl start eggsblocks@0",
-                "pgrep -af eggsblocks",
+                "systemctl start eggsblocks@0  # without systemd, start it as you did before",
             ),
             (
                 "eggsrun --dir DIR status",
                 "eggsrun --dir '/my eggs' status",
                 "ssh 10.0.0.1 systemctl start eggsshuckle@0; ssh 10.0.0.2 systemctl start eggsshuckle@1",
-                "ssh 10.0.0.1 pgrep -af eggsshuckle; ssh 10.0.0.2 pgrep -af eggsshuckle",
+                "ssh 10.0.0.1 systemctl start eggsshuckle@0; ssh 10.0.0.2 systemctl start eggsshuckle@1  # without systemd, start it as you did before",
             ),
             (
                 "grep -i error DIR/log/blocks3.log",
                 "grep -i error '/my eggs'/log/blocks3.log",
                 "ssh fd00::3 journalctl --no-pager -n 50 -u eggsblocks@3",
-                "ssh fd00::3 pgrep -af eggsblocks",
+                "ssh fd00::3 journalctl --no-pager -n 50 -u eggsblocks@3  # without systemd, read its standard error",
             ),
             (
                 "eggscli meta status --cluster-secret-file FILE",

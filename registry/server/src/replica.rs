@@ -4,15 +4,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use eggs_host::{clock, not_proposed};
-use eggs_machine::{Command, CommandHeader};
+use eggs_host::not_proposed;
+use eggs_machine::{Command, Fault, StoreRead};
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::{CallError, Epoch, NodeId, Refusal, RequestId, decode, encode};
 use eggs_raft::Group;
-use eggs_registry_state::{RegistryCommand, RegistryOutcome, SlowRules, address_of};
+use eggs_registry_state::{ClusterView, RegistryCommand, RegistryOutcome, SlowRules, address_of};
 use parking_lot::Mutex;
 
+use crate::activity_reports::ActivityReports;
+use crate::clock_reports::ClockReports;
 use crate::config::UnknownProcess;
 use crate::disk_latencies::PendingLatencies;
 use crate::heartbeats::PendingHeartbeats;
@@ -34,7 +36,9 @@ pub(crate) struct Replica {
     pub judge_every: Duration,
     pub slow: SlowRules,
     pub work: WorkReports,
+    pub activity: ActivityReports,
     pub shares: RateShares,
+    pub clocks: ClockReports,
     /// The settings as of an epoch. Clients and collectors need them every second.
     pub settings: Mutex<(Epoch, Arc<ClusterSettings>)>,
 }
@@ -51,6 +55,13 @@ impl Replica {
         address(&self.group, node)
     }
 
+    /// Reads the state, and adds what this replica knows about clocks.
+    pub(crate) fn view(&self, store: &dyn StoreRead) -> Result<ClusterView, Fault> {
+        let mut view = ClusterView::read(store)?;
+        view.skewed = self.clocks.skewed(Instant::now());
+        Ok(view)
+    }
+
     /// Proposes a command and returns its result.
     pub(crate) async fn propose(
         &self,
@@ -62,10 +73,7 @@ impl Replica {
             return Err(CallError::Refused(Refusal::MetadataFull));
         }
         let command = Command {
-            header: CommandHeader {
-                now: clock::now(),
-                request,
-            },
+            header: self.group.header(request),
             body: encode(command),
         };
         let reply = self.group.propose(command, deadline).await;

@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use eggs_cluster::access::needs;
-use eggs_host::clock;
 use eggs_proto::hello::Secret;
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::{
@@ -66,7 +65,7 @@ pub(crate) async fn renew(
     let command = RegistryCommand::RenewIdentity {
         serial: identity.serial,
         identity: ClientIdentity {
-            expires: clock::now().plus_ms(lifetime),
+            expires: replica.group.clock().date.plus_ms(lifetime),
             ..identity.clone()
         },
     };

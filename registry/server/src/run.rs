@@ -7,15 +7,15 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use eggs_client::ClientConfig;
-use eggs_cluster::ClusterClient;
+use eggs_cluster::{ClusterClient, report_activity};
 use eggs_console::Console;
-use eggs_host::{DataDirectory, HostError, NodePlan, ReplicaHost};
+use eggs_host::{DataDirectory, HostError, NodePlan, RecoveryAgent, ReplicaHost};
 use eggs_obs::{Health, Metrics};
 use eggs_proto::{GroupId, NodeId};
 use eggs_raft::lost_store::STORE;
 use eggs_raft::{AddressLookup, GroupSpec, Node, NodeConfig, RpcTransport};
 use eggs_registry_state::{RegistryMachine, TABLES};
-use eggs_rpc::{Client, ClientLimits, Server, ServerLimits};
+use eggs_rpc::{ActivityMeter, Client, ClientLimits, Server, ServerLimits};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -27,7 +27,7 @@ use crate::leader_forwarding::LeaderForwarder;
 use crate::replica::{Replica, address};
 use crate::samples::SampleHistory;
 use crate::staleness::StateAge;
-use crate::{Beginning, Config, RunError, identity, observer};
+use crate::{Beginning, Config, RunError, chronicle, identity, observer};
 
 /// Longest time to hand over leadership and flush.
 const SHUTDOWN: Duration = Duration::from_secs(8);
@@ -40,6 +40,7 @@ pub struct Registry {
     host: ReplicaHost,
     server: Server<RegistryHandler>,
     handler: Arc<RegistryHandler>,
+    meter: ActivityMeter,
     http: HttpServer,
 }
 
@@ -53,7 +54,7 @@ pub fn run(config: Config, shutdown: CancellationToken) -> Running {
 pub type Running = Pin<Box<dyn Future<Output = Result<(), RunError>>>>;
 
 /// Binds the ports and checks the directory. The caller runs the result with [`Registry::run`].
-pub async fn start(config: Config) -> Result<Registry, RunError> {
+pub async fn start(mut config: Config) -> Result<Registry, RunError> {
     check_peers(&config)?;
     let directory = DataDirectory {
         path: config.dir.clone(),
@@ -61,9 +62,12 @@ pub async fn start(config: Config) -> Result<Registry, RunError> {
         cluster: Some(config.cluster_name.clone()),
     };
     let identity = directory.claim().map_err(HostError::from)?;
+    let recovery = RecoveryAgent::open(&directory, &identity)?;
+    config.credentials = config.credentials.behind(recovery.gate());
     let handler = Arc::new(RegistryHandler::new(
         standing(&identity),
         config.credentials.own_secret().clone(),
+        recovery.clone(),
     ));
     let limits = ServerLimits {
         payload_bytes_in_flight: BYTES_IN_FLIGHT,
@@ -75,8 +79,10 @@ pub async fn start(config: Config) -> Result<Registry, RunError> {
         limits,
         handler.clone(),
     );
+    let meter = ActivityMeter::default();
     let server = server
         .map_err(|cause| listen_error("--listen", config.listen, cause))?
+        .metered(meter.clone())
         .encrypting(config.encryption);
     let http = HttpServer::bind(config.http).await;
     let mut http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
@@ -92,15 +98,19 @@ pub async fn start(config: Config) -> Result<Registry, RunError> {
     let host = ReplicaHost {
         directory,
         identity,
+        recovery,
         cluster: ClusterClient::new(rpc, config.peers.values().copied().collect()),
         rebuild_empty_after: config.rebuild_empty_after,
         is_alone: config.others().is_empty(),
+        listen: config.listen,
+        advertised: *config.peers.get(&config.id).unwrap_or(&config.listen),
     };
     Ok(Registry {
         config,
         host,
         server,
         handler,
+        meter,
         http,
     })
 }
@@ -118,6 +128,7 @@ impl Registry {
             mut host,
             server,
             handler,
+            meter,
             http,
         } = self;
         let serving = CancellationToken::new();
@@ -130,7 +141,7 @@ impl Registry {
         };
         let outcome = match started {
             Ok(Some((node, replica))) => {
-                serve(&config, &host, (node, replica), http, shutdown).await
+                serve(&config, &host, (node, replica), (http, meter), shutdown).await
             }
             Ok(None) => Ok(()),
             Err(error) => Err(error),
@@ -166,11 +177,13 @@ async fn begin(
         cluster_name: config.cluster_name.clone(),
         group,
         beats: PendingHeartbeats::default(),
+        clocks: crate::clock_reports::ClockReports::default(),
         state_age: StateAge::new(),
         stale_ms: config.stale_ms,
         observe_every: config.observe_every,
         paces: PendingLatencies::default(),
         work: Default::default(),
+        activity: Default::default(),
         shares: Default::default(),
         settings: Default::default(),
         judge_every: config.judge_every,
@@ -188,7 +201,7 @@ async fn serve(
     config: &Config,
     host: &ReplicaHost,
     (node, replica): (Arc<Node>, Arc<Replica>),
-    http: HttpServer,
+    (http, meter): (HttpServer, ActivityMeter),
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
     let health = Health::default();
@@ -196,10 +209,17 @@ async fn serve(
     let (working, tasks) = (CancellationToken::new(), TaskTracker::new());
     let samples = SampleHistory::open(&config.dir);
     let web = HttpContext::new(replica.clone(), metrics, health.clone(), samples.clone());
-    tasks.spawn(working_until(working.clone(), samples.run(replica.clone())));
+    tasks.spawn(samples.run(replica.clone(), working.clone()));
     let own = config.peers.get(&config.id).unwrap_or(&config.listen);
     let metrics_address = Some(http.local_addr());
     host.spawn_reports(&node, own.to_string(), metrics_address, &tasks, &working);
+    let cluster = host.cluster.clone();
+    let reporting = report_activity(cluster, node.id(), meter, working.clone());
+    tasks.spawn(reporting);
+    let chronicled = replica.clone();
+    tasks.spawn(working_until(working.clone(), async move {
+        chronicle::run(&chronicled).await;
+    }));
     let observed = replica.clone();
     tasks.spawn(working_until(working.clone(), async move {
         observer::run(&observed, &health).await;

@@ -1,7 +1,8 @@
-//! Figures of the last 24 hours, one sample a minute, for the graphs of the dashboard.
+//! The history behind the graphs of the dashboard: an hour, a day and a month, each in a few
+//! hundred points, like a [round-robin database](https://oss.oetiker.ch/rrdtool/).
 //!
-//! Every replica takes its own samples from the state that it has applied. It writes them to its
-//! directory every ten minutes, so a restart loses little.
+//! Every replica samples the state that it has applied. It writes the history to its directory once
+//! a minute, and when it stops.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -10,47 +11,116 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_durable::WholeFile;
+use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::Latency;
-use eggs_proto::{BlockServiceId, ServiceState};
-use eggs_registry_state::{ClusterTotals, ClusterView};
+use eggs_proto::{BlockServiceId, ServiceState, Time, decode, encode};
+use eggs_registry_state::{ClusterActivity, ClusterTotals, ClusterView};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio_util::sync::CancellationToken;
 
 use crate::replica::Replica;
 
 /// Time between two samples.
-const EVERY: Duration = Duration::from_secs(60);
-/// SampleHistory to keep: 24 hours.
-const SAMPLES_MAX: usize = 24 * 60;
-/// SampleHistory between two writes to the disk.
-const WRITE_EVERY: usize = 10;
+const EVERY: Duration = Duration::from_secs(10);
+/// Samples between two writes to the disk.
+const SAMPLES_PER_WRITE: u32 = 6;
 /// Largest file that is read, in bytes.
-const FILE_BYTES_MAX: u64 = 4 << 20;
+const FILE_BYTES_MAX: u64 = 1 << 20;
+/// A sample that is older than the newest by more than this shows that a clock was put right.
+const SETBACK_MS_MAX: u64 = 10 * 60_000;
 
-/// The state of the cluster at one time.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ClusterSample {
-    /// Time in milliseconds since 1970.
-    pub(crate) time_ms: u64,
-    /// Bytes that blocks use.
-    used_bytes: u64,
-    /// Bytes that can be written.
-    available_bytes: u64,
-    /// Disks that are heard from, and all that are in service.
-    disks_up: u32,
-    disks: u32,
-    /// Block reads and writes of all disks in the last minute.
-    reads: u64,
-    writes: u64,
-    /// The highest 99th percentile of a disk, in microseconds.
-    read_p99_us: u32,
-    write_p99_us: u32,
+/// How the samples within one point become its value.
+#[derive(Clone, Copy)]
+enum MergeRule {
+    Mean,
+    /// A short spike must stay visible in the graph of a month.
+    Highest,
 }
 
-/// The samples of this process.
+/// The series, in the order of the values of a sample. Rates are per second.
+const SERIES: [(&str, MergeRule); 17] = [
+    ("used_bytes", MergeRule::Mean),
+    ("available_bytes", MergeRule::Mean),
+    ("stale_disks", MergeRule::Highest),
+    ("unreadable_files", MergeRule::Highest),
+    ("endangered_files", MergeRule::Highest),
+    ("disk_read_p99_us", MergeRule::Highest),
+    ("disk_write_p99_us", MergeRule::Highest),
+    ("read_bytes", MergeRule::Mean),
+    ("written_bytes", MergeRule::Mean),
+    ("reads", MergeRule::Mean),
+    ("writes", MergeRule::Mean),
+    ("metadata_requests", MergeRule::Mean),
+    ("query_p50_us", MergeRule::Mean),
+    ("query_p99_us", MergeRule::Highest),
+    ("change_p50_us", MergeRule::Mean),
+    ("change_p99_us", MergeRule::Highest),
+    ("clients", MergeRule::Highest),
+];
+
+/// One value for each of [`SERIES`]; `None` if it is not known.
+type SampleValues = [Option<f32>; SERIES.len()];
+
+/// The time that a graph covers.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum HistoryRange {
+    #[default]
+    Hour,
+    Day,
+    Month,
+}
+
+impl HistoryRange {
+    const ALL: [Self; 3] = [Self::Hour, Self::Day, Self::Month];
+
+    /// The milliseconds of one point, and the number of points.
+    const fn shape(self) -> (u64, usize) {
+        match self {
+            Self::Hour => (20_000, 180),
+            Self::Day => (5 * 60_000, 288),
+            Self::Month => (2 * 3_600_000, 360),
+        }
+    }
+}
+
+/// The samples of one step of time. Each series has its value and its number of samples.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+struct HistoryPoint {
+    time_ms: u64,
+    values: [(f32, u16); SERIES.len()],
+}
+
+impl HistoryPoint {
+    fn add(&mut self, sample: &SampleValues) {
+        let series = self.values.iter_mut().zip(SERIES).zip(sample);
+        for (((value, count), (_, merge)), new) in series {
+            let Some(new) = *new else { continue };
+            *count = count.saturating_add(1);
+            *value = match merge {
+                _ if *count == 1 => new,
+                MergeRule::Mean => *value + (new - *value) / f32::from(*count),
+                MergeRule::Highest => value.max(new),
+            };
+        }
+    }
+}
+
+/// `/api/v1/samples`: one list for each series, the oldest point first.
+#[derive(Debug, PartialEq, Serialize)]
+pub(crate) struct HistoryJson {
+    step_ms: u64,
+    range_ms: u64,
+    time_ms: Vec<u64>,
+    series: BTreeMap<&'static str, Vec<Option<f32>>>,
+}
+
+/// The history of this process.
 pub(crate) struct SampleHistory {
     file: PathBuf,
-    kept: Mutex<VecDeque<ClusterSample>>,
+    /// The points of each [`HistoryRange`].
+    kept: Mutex<[VecDeque<HistoryPoint>; 3]>,
 }
 
 /// Takes samples, and knows which disks have reported since the last one.
@@ -60,176 +130,231 @@ struct SampleTaker {
 }
 
 impl SampleTaker {
-    fn take(&mut self, view: &ClusterView) -> ClusterSample {
+    fn take(&mut self, view: &ClusterView, activity: Option<&ClusterActivity>) -> SampleValues {
         let totals = ClusterTotals::of(&view.map);
-        let mut sample = ClusterSample {
-            time_ms: view.map.time.0,
-            ..ClusterSample::default()
-        };
-        for class in totals.classes.values() {
-            sample.used_bytes = sample.used_bytes.saturating_add(class.used_bytes);
-            sample.available_bytes = sample.available_bytes.saturating_add(class.available_bytes);
-        }
+        let stale = totals.states.get(&ServiceState::Stale).copied();
+        let (mut slowest_read, mut slowest_write) = (None, None);
         let mut heard_ms = BTreeMap::new();
         for (info, condition) in view.map.services.iter().zip(&view.services) {
-            if info.state == ServiceState::Decommissioned {
-                continue;
-            }
-            sample.disks += 1;
-            sample.disks_up += u32::from(info.state != ServiceState::Stale);
             let latency = &condition.latency;
             heard_ms.insert(info.service, latency.heard_ms);
             // An idle disk sends no report. Its last one was counted before.
-            if self.heard_ms.get(&info.service) == Some(&latency.heard_ms) {
-                continue;
+            let before = self.heard_ms.get(&info.service);
+            if before.is_some_and(|before| *before != latency.heard_ms) {
+                let p99 = |of: Latency| (of.count > 0).then_some(of.p99_us);
+                slowest_read = slowest_read.max(p99(latency.reads));
+                slowest_write = slowest_write.max(p99(latency.writes));
             }
-            let add = |count: &mut u64, p99_us: &mut u32, of: Latency| {
-                *count += u64::from(of.count);
-                *p99_us = (*p99_us).max(of.p99_us);
-            };
-            add(&mut sample.reads, &mut sample.read_p99_us, latency.reads);
-            add(&mut sample.writes, &mut sample.write_p99_us, latency.writes);
         }
         self.heard_ms = heard_ms;
-        sample
+        let rate = |of: fn(&ClusterActivity) -> u64| activity.map(|sum| of(sum) as f32 / 60.0);
+        let queries = activity.map(|sum| sum.queries).filter(|of| of.count > 0);
+        let changes = activity.map(|sum| sum.changes).filter(|of| of.count > 0);
+        [
+            Some(totals.used_bytes() as f32),
+            Some(totals.available_bytes() as f32),
+            Some(stale.unwrap_or(0) as f32),
+            Some(view.data.status.unreadable as f32),
+            Some(view.data.status.endangered as f32),
+            slowest_read.map(|micros| micros as f32),
+            slowest_write.map(|micros| micros as f32),
+            rate(|sum| sum.traffic.read_bytes),
+            rate(|sum| sum.traffic.written_bytes),
+            rate(|sum| sum.traffic.reads),
+            rate(|sum| sum.traffic.writes),
+            rate(|sum| u64::from(sum.queries.count) + u64::from(sum.changes.count)),
+            queries.map(|of| of.p50_us as f32),
+            queries.map(|of| of.p99_us as f32),
+            changes.map(|of| of.p50_us as f32),
+            changes.map(|of| of.p99_us as f32),
+            activity.map(|sum| sum.clients_total as f32),
+        ]
+    }
+
+    fn sample(&mut self, store: &dyn StoreRead) -> Result<(Time, SampleValues), Fault> {
+        let (view, activity) = (ClusterView::read(store)?, ClusterActivity::read(store)?);
+        Ok((view.map.time, self.take(&view, activity.as_ref())))
     }
 }
 
 impl SampleHistory {
-    /// Reads the samples that an earlier process left in `dir`. A missing or damaged file is no
+    /// Reads the history that an earlier process left in `dir`. A missing or damaged file is no
     /// problem.
     pub(crate) fn open(dir: &Path) -> Arc<Self> {
-        let file = dir.join("samples.json");
+        let file = dir.join("samples");
         let kept = read(&file).unwrap_or_else(|error| {
             tracing::debug!(%error, "no samples of an earlier process");
-            VecDeque::new()
+            Default::default()
         });
         let kept = Mutex::new(kept);
         Arc::new(Self { file, kept })
     }
 
-    /// Returns all samples, the oldest first.
-    pub(crate) fn all(&self) -> Vec<ClusterSample> {
-        self.kept.lock().iter().copied().collect()
+    /// Returns the points of one range.
+    pub(crate) fn to_json(&self, range: HistoryRange) -> HistoryJson {
+        let (step_ms, points_max) = range.shape();
+        let kept = self.kept.lock();
+        let points = &kept[range as usize];
+        let column = |(at, (name, _)): (usize, (&'static str, MergeRule))| {
+            let values = points.iter().map(|point| point.values[at]);
+            let known = values.map(|(value, count)| (count > 0).then_some(value));
+            (name, known.collect())
+        };
+        HistoryJson {
+            step_ms,
+            range_ms: step_ms * points_max as u64,
+            time_ms: points.iter().map(|point| point.time_ms).collect(),
+            series: SERIES.into_iter().enumerate().map(column).collect(),
+        }
     }
 
-    /// Takes samples until dropped.
-    pub(crate) async fn run(self: Arc<Self>, replica: Arc<Replica>) {
-        let mut sampler = SampleTaker::default();
-        let mut unwritten = 0;
-        loop {
-            match replica.group.read_local(ClusterView::read) {
-                Ok(view) => self.add(sampler.take(&view)),
+    /// Takes samples until `stop`, and then writes them.
+    pub(crate) async fn run(self: Arc<Self>, replica: Arc<Replica>, stop: CancellationToken) {
+        let (mut taker, mut last_time) = (SampleTaker::default(), Time(0));
+        for turn in 1_u32.. {
+            let paused = stop.run_until_cancelled(tokio::time::sleep(EVERY)).await;
+            if paused.is_none() {
+                break;
+            }
+            match replica.group.read_local(|store| taker.sample(store)) {
+                // A state that stands still does not describe the present.
+                Ok((time, _)) if time == last_time => {}
+                Ok((time, sample)) => {
+                    last_time = time;
+                    self.add(time, &sample);
+                }
                 Err(fault) => tracing::error!(%fault, "the registry's state cannot be read"),
             }
-            unwritten += 1;
-            if unwritten >= WRITE_EVERY {
-                unwritten = 0;
-                let samples = self.clone();
-                let written = tokio::task::spawn_blocking(move || samples.write()).await;
-                if let Ok(Err(error)) = written {
-                    tracing::warn!(%error, "samples for the dashboard are not written");
-                }
+            if turn.is_multiple_of(SAMPLES_PER_WRITE) {
+                self.clone().save().await;
             }
-            tokio::time::sleep(EVERY).await;
+        }
+        self.save().await;
+    }
+
+    fn add(&self, time: Time, sample: &SampleValues) {
+        let mut kept = self.kept.lock();
+        let newest = kept[HistoryRange::Hour as usize].back();
+        let setback_ms = newest.map_or(0, |newest| Time(newest.time_ms).ms_since(time));
+        if (1..=SETBACK_MS_MAX).contains(&setback_ms) {
+            return; // this replica is behind
+        }
+        for (points, range) in kept.iter_mut().zip(HistoryRange::ALL) {
+            let (step_ms, points_max) = range.shape();
+            let time_ms = time.0 - time.0 % step_ms;
+            points.retain(|point| point.time_ms <= time_ms);
+            if points.back().is_none_or(|last| last.time_ms < time_ms) {
+                let values = Default::default();
+                points.push_back(HistoryPoint { time_ms, values });
+            }
+            if let Some(last) = points.back_mut() {
+                last.add(sample);
+            }
+            points.drain(..points.len().saturating_sub(points_max));
         }
     }
 
-    fn add(&self, sample: ClusterSample) {
-        let mut kept = self.kept.lock();
-        // A replica that is behind, or a changed clock, must not make a graph run backwards.
-        if kept
-            .back()
-            .is_some_and(|last| last.time_ms >= sample.time_ms)
-            || sample.time_ms == 0
-        {
-            return;
-        }
-        kept.push_back(sample);
-        while kept.len() > SAMPLES_MAX {
-            kept.pop_front();
+    async fn save(self: Arc<Self>) {
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || self.write()).await {
+            tracing::warn!(%error, "samples for the dashboard are not written");
         }
     }
 
     fn write(&self) -> io::Result<()> {
-        let bytes = serde_json::to_vec(&self.all())?;
+        let bytes = encode(&*self.kept.lock());
         let file = WholeFile {
             path: &self.file,
-            unfinished: &self.file.with_extension("json.new"),
+            unfinished: &self.file.with_extension("new"),
             mode: 0o600,
         };
         file.write(&bytes)
     }
 }
 
-fn read(file: &Path) -> io::Result<VecDeque<ClusterSample>> {
+fn read(file: &Path) -> io::Result<[VecDeque<HistoryPoint>; 3]> {
     if std::fs::metadata(file)?.len() > FILE_BYTES_MAX {
         return Err(io::Error::other("the file is too large"));
     }
-    let mut samples: VecDeque<ClusterSample> = serde_json::from_slice(&std::fs::read(file)?)?;
-    samples.truncate(SAMPLES_MAX);
-    Ok(samples)
+    decode(&std::fs::read(file)?).map_err(|_| io::Error::other("the file is damaged"))
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{BlockServiceInfo, FailureDomainId, NodeId, ProcessRole, StorageClass, Time};
-    use eggs_registry_state::ServiceCondition;
-
     use super::*;
 
-    fn view(time_ms: u64, heard_ms: u64) -> ClusterView {
+    const DAY_MS: u64 = 86_400_000;
+
+    fn all(value: f32) -> SampleValues {
+        [Some(value); SERIES.len()]
+    }
+
+    #[test]
+    fn each_value_of_a_sample_is_under_its_name() {
+        let latency = |count, p50_us, p99_us| Latency {
+            count,
+            p50_us,
+            p95_us: 0,
+            p99_us,
+        };
+        let mut load = ClusterActivity {
+            queries: latency(120, 6, 7),
+            changes: latency(180, 8, 9),
+            clients_total: 10,
+            ..ClusterActivity::default()
+        };
+        (load.traffic.read_bytes, load.traffic.written_bytes) = (60, 120);
+        (load.traffic.reads, load.traffic.writes) = (180, 240);
         let mut view = ClusterView::default();
-        view.map.time = Time(time_ms);
-        view.map.services = vec![BlockServiceInfo {
-            service: BlockServiceId(1),
-            node: NodeId::new(ProcessRole::Blocks, 1),
-            domain: FailureDomainId(1),
-            class: StorageClass::Hdd,
-            state: ServiceState::Active,
-            capacity_bytes: 100,
-            available_bytes: 60,
-            used_bytes: 40,
-            blocks: 4,
-            last_seen: Time(time_ms),
-        }];
-        let mut condition = ServiceCondition::default();
-        condition.latency.heard_ms = heard_ms;
-        condition.latency.reads.count = 7;
-        condition.latency.reads.p99_us = 90;
-        view.services = vec![condition];
-        view
-    }
-
-    #[test]
-    fn a_report_is_counted_once() {
-        let mut sampler = SampleTaker::default();
-        let first = sampler.take(&view(1000, 5));
+        (view.data.status.unreadable, view.data.status.endangered) = (11, 12);
+        let sample = SampleTaker::default().take(&view, Some(&load));
+        let named = SERIES.iter().zip(sample);
+        let named = named.filter_map(|((name, _), value)| Some(format!("{name}={}", value?)));
         assert_eq!(
-            (first.reads, first.read_p99_us, first.used_bytes),
-            (7, 90, 40)
+            named.collect::<Vec<_>>().join(" "),
+            "used_bytes=0 available_bytes=0 stale_disks=0 unreadable_files=11 endangered_files=12 \
+             read_bytes=1 written_bytes=2 reads=3 writes=4 metadata_requests=5 query_p50_us=6 \
+             query_p99_us=7 change_p50_us=8 change_p99_us=9 clients=10"
         );
-        let idle = sampler.take(&view(2000, 5));
-        assert_eq!((idle.reads, idle.read_p99_us, idle.used_bytes), (0, 0, 40));
-        assert_eq!(sampler.take(&view(3000, 6)).reads, 7);
     }
 
     #[test]
-    fn a_day_is_kept_and_survives_a_restart() {
+    fn a_point_keeps_the_mean_of_a_rate_and_the_worst_of_a_latency() {
         let dir = tempfile::tempdir().unwrap();
-        let samples = SampleHistory::open(dir.path());
-        for minute in 1..=SAMPLES_MAX as u64 + 5 {
-            samples.add(ClusterSample {
-                time_ms: minute * 60_000,
-                ..ClusterSample::default()
-            });
+        let history = SampleHistory::open(dir.path());
+        history.add(Time(DAY_MS), &all(2.0));
+        history.add(Time(DAY_MS + 60_000), &all(10.0));
+        history.add(Time(DAY_MS + 120_000), &[None; SERIES.len()]);
+        let day = history.to_json(HistoryRange::Day).series;
+        let merged = ["reads", "query_p99_us"].map(|name| day[name].clone());
+        assert_eq!(merged, [[Some(6.0)], [Some(10.0)]]);
+        let hour = history.to_json(HistoryRange::Hour).series;
+        assert_eq!(hour["reads"], [Some(2.0), Some(10.0), None]);
+    }
+
+    #[test]
+    fn the_history_is_bounded_and_survives_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        let history = SampleHistory::open(dir.path());
+        (0..1000).for_each(|hour| history.add(Time(hour * 3_600_000), &all(hour as f32)));
+        history.write().unwrap();
+        let reopened = SampleHistory::open(dir.path());
+        for range in HistoryRange::ALL {
+            assert_eq!(history.to_json(range).time_ms.len(), range.shape().1);
+            assert_eq!(reopened.to_json(range), history.to_json(range));
         }
-        samples.add(ClusterSample::default());
-        let all = samples.all();
-        assert_eq!((all.len(), all[0].time_ms), (SAMPLES_MAX, 6 * 60_000));
-        samples.write().unwrap();
-        assert_eq!(SampleHistory::open(dir.path()).all(), all);
-        std::fs::write(dir.path().join("samples.json"), "[{").unwrap();
-        assert!(SampleHistory::open(dir.path()).all().is_empty());
+        std::fs::write(dir.path().join("samples"), [200]).unwrap();
+        let damaged = SampleHistory::open(dir.path());
+        assert!(damaged.to_json(HistoryRange::Hour).time_ms.is_empty());
+    }
+
+    #[test]
+    fn points_of_a_wrong_clock_go_when_the_clock_is_right_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let history = SampleHistory::open(dir.path());
+        for time in [DAY_MS, 3 * DAY_MS, DAY_MS + 60_000, DAY_MS + 20_000] {
+            history.add(Time(time), &all(1.0));
+        }
+        let times = history.to_json(HistoryRange::Hour).time_ms;
+        assert_eq!(times, [DAY_MS, DAY_MS + 60_000]);
     }
 }

@@ -1,11 +1,11 @@
-//! The age of the applied state: the time since its log time last changed, on the monotonic clock.
+//! The age of the applied state: the time since its timestamp last changed, on the monotonic clock.
 
 use std::time::{Duration, Instant};
 
 use eggs_proto::Time;
 use parking_lot::Mutex;
 
-/// When the state's log time last changed.
+/// When the state's timestamp last changed.
 #[derive(Debug)]
 pub(crate) struct StateAge(Mutex<(Time, Instant)>);
 
@@ -14,7 +14,7 @@ impl StateAge {
         Self(Mutex::new((Time(0), Instant::now())))
     }
 
-    /// Notes the state's log time. Returns how long it has not changed.
+    /// Notes the state's timestamp. Returns how long it has not changed.
     pub(crate) fn note(&self, time: Time, now: Instant) -> Duration {
         let mut last = self.0.lock();
         if last.0 != time {

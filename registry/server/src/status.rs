@@ -1,10 +1,14 @@
-//! The JSON of `/api/v1/status`, `/api/v1/map` and `/api/v1/targets`. Names and meanings are
-//! stable; fields may be added.
+//! The JSON of `/api/v1`. In `status`, `map` and `targets`, names and meanings are stable, and
+//! fields may be added. The other paths serve the pages of the dashboard, and change with them.
 //!
 //! Bytes are numbers, times are milliseconds since 1970 (`_ms`) or milliseconds ago (`_ago_ms`),
 //! ids are strings as everywhere else in EggsFS.
 
+mod event_list;
+mod fleet;
+mod listing;
 mod map;
+mod overview;
 mod parts;
 mod scrape_targets;
 
@@ -18,7 +22,11 @@ use serde::Serialize;
 
 use crate::remedies::ProcessManager;
 
+pub(crate) use event_list::EventPage;
+pub(crate) use fleet::{HostFleet, HostInventory};
+pub(crate) use listing::{ListQuery, PAGE_ROWS};
 pub(crate) use map::MapJson;
+pub(crate) use overview::OverviewJson;
 use parts::{ClassJson, DomainJson, FindingJson, GroupJson, NodeJson};
 pub(crate) use parts::{group_state_name, severity_name, state_name};
 pub(crate) use scrape_targets::ScrapeTarget;
@@ -37,9 +45,9 @@ pub(crate) struct AppliedState {
     pub view: ClusterView,
 }
 
-/// `/api/v1/status`
+/// The replica that answers, and how current its state is.
 #[derive(Debug, Serialize)]
-pub(crate) struct StatusJson {
+struct ServedByJson {
     version: &'static str,
     cluster: String,
     served_by: String,
@@ -51,6 +59,13 @@ pub(crate) struct StatusJson {
     time_ms: u64,
     /// How long the state has not changed; one or two seconds are normal.
     age_ms: u64,
+}
+
+/// `/api/v1/status`
+#[derive(Debug, Serialize)]
+pub(crate) struct StatusJson {
+    #[serde(flatten)]
+    served: ServedByJson,
     health: HealthJson,
     totals: TotalsJson,
     /// The shards in order, the CDC, the registry.
@@ -91,7 +106,7 @@ impl AppliedState {
                 severity: Severity::Down,
                 what: "the registry has no leader".into(),
                 affects: "changes of the cluster map wait; an election takes about 3 s".into(),
-                remedy: "eggsrun --dir DIR status".into(),
+                remedy: format!("eggsrun --dir DIR status{}", eggs_registry_state::IF_LOST),
             });
         } else if self.age > OLD {
             findings.push(HealthFinding {
@@ -120,10 +135,9 @@ impl AppliedState {
         }
     }
 
-    /// Everything that the dashboard shows.
-    pub(crate) fn status(&self) -> StatusJson {
+    fn served_by(&self) -> ServedByJson {
         let map = &self.view.map;
-        StatusJson {
+        ServedByJson {
             version: env!("CARGO_PKG_VERSION"),
             cluster: self.cluster_name.clone(),
             served_by: self.node.to_string(),
@@ -136,8 +150,15 @@ impl AppliedState {
             epoch: map.epoch.0,
             time_ms: map.time.0,
             age_ms: self.age_ms(),
+        }
+    }
+
+    /// The whole cluster in one document, for scripts.
+    pub(crate) fn status(&self) -> StatusJson {
+        StatusJson {
+            served: self.served_by(),
             health: self.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::of(map)),
+            totals: TotalsJson::new(&ClusterTotals::of(&self.view.map)),
             groups: GroupJson::all(&self.view),
             domains: DomainJson::all(&self.view, self.age_ms()),
             nodes: NodeJson::all(&self.view, self.age_ms()),

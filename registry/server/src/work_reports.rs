@@ -36,12 +36,19 @@ impl WorkReports {
             let setting = settings.work.get(&kind).copied().unwrap_or_default();
             let of_kind = reports.iter().filter(|((of, _), _)| *of == kind);
             let parts: Vec<WorkProgress> = of_kind.map(|(_, (_, part))| *part).collect();
+            let mut progress = sum(&parts);
+            // Collectors learn late of the beginning and of the end of a conversion.
+            match (kind, settings.conversions.is_empty()) {
+                (WorkKind::Convert, true) => (progress.left, progress.seconds_left) = (0, None),
+                (WorkKind::Convert, false) => progress.left = progress.left.max(1),
+                (_, _) => {}
+            }
             WorkStatus {
                 kind,
                 paused_ms: setting.paused_until.ms_since(time),
                 limit: setting.bytes_per_second,
                 collectors: parts.len() as u32,
-                progress: sum(&parts),
+                progress,
             }
         };
         WorkKind::ALL.map(status).into()

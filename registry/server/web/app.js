@@ -1,50 +1,71 @@
-// Asks for the status every two seconds and says so when no server answers. Chooses the view.
+// Chooses the page, refreshes it every two seconds, and says so when no server answers.
+//
+// A page is a function. It gets the overview and the rest of its path, asks for what else it needs, and returns the
+// function that draws it. An answer is dropped if the visitor has moved on meanwhile.
 
-import { begin, signIn } from "./console.js";
-import { setAttribute, setText } from "./dom.js";
-import { showDisks } from "./disks.js";
+import { loadClients } from "./clients.js";
+import { begin, onSession, signIn } from "./console.js";
+import { loadData } from "./data.js";
+import { loadDisks } from "./disks.js";
+import { byId, setAttribute, setText } from "./dom.js";
+import { loadEvents } from "./events.js";
 import { openDirectory } from "./files.js";
-import { updateGraphs } from "./graphs.js";
-import { showGroups } from "./groups.js";
-import { showHealth, showTotals } from "./health.js";
-import { showProcesses } from "./processes.js";
-import { ago } from "./words.js";
-import { followWork } from "./work.js";
+import { loadGraphs } from "./graphs.js";
+import { loadGroups } from "./groups.js";
+import { loadHost, loadHosts } from "./hosts.js";
+import { loadOverview } from "./overview.js";
+import { request } from "./request.js";
+import { SEVERITIES, ago } from "./words.js";
 
 const EVERY_MS = 2000;
-const TIMEOUT_MS = 5000;
 const LOST_AFTER_MS = 7000;
 const OLD_MS = 6000;
-const byId = (id) => document.getElementById(id);
+const PAGES = { overview: loadOverview, hosts: loadHosts, host: loadHost, disks: loadDisks, metadata: loadGroups, graphs: loadGraphs, clients: loadClients, data: loadData, events: loadEvents };
 
 let last = null;
 let lastAt = performance.now();
 let failure = null;
+let place = { view: null, rest: "" };
+// The place for which a request is under way. A slow server gets no second one.
+let loading = null;
 
-async function ask() {
+async function follow() {
   try {
-    const answer = await fetch("/api/v1/status", { cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) });
-    if (!answer.ok) throw new Error(`HTTP ${answer.status}`);
-    const status = await answer.json();
-    last = status;
+    last = await request("overview");
     lastAt = performance.now();
     failure = null;
-    show(status);
+    showHeader(last);
   } catch (error) {
-    failure = String(error.message ?? error);
+    failure = error.message;
   }
   showContact();
-  setTimeout(ask, EVERY_MS);
+  if (!failure) refresh();
+  setTimeout(follow, EVERY_MS);
 }
 
-function show(status) {
-  setText(byId("cluster"), status.cluster);
-  setText(byId("version"), `EggsFS ${status.version}`);
-  showHealth(status.health);
-  showTotals(status);
-  showGroups(status.groups);
-  showDisks(status.domains);
-  showProcesses(status.nodes);
+async function refresh() {
+  const asked = place;
+  if (!last || !Object.hasOwn(PAGES, asked.view) || loading === asked) return;
+  loading = asked;
+  try {
+    const draw = await PAGES[asked.view](last, asked.rest);
+    if (asked !== place) return;
+    byId(asked.view).hidden = false;
+    draw();
+    setText(byId("view-error"), "");
+  } catch (error) {
+    if (asked === place) setText(byId("view-error"), error.message);
+  } finally {
+    if (loading === asked) loading = null;
+  }
+}
+
+function showHeader({ cluster, version, health }) {
+  const [kind, word] = SEVERITIES[health.severity];
+  setText(byId("cluster"), cluster === "eggsfs" ? "" : cluster);
+  setText(byId("version"), `EggsFS ${version}`);
+  setAttribute(byId("severity"), "class", `badge ${kind}`);
+  setText(byId("severity"), `health: ${word}`);
 }
 
 function showContact() {
@@ -66,24 +87,37 @@ function showContact() {
   }
 }
 
-// The part of the address behind `#` chooses the view; it is never sent to a server.
+function placeOf(hash) {
+  if (hash.startsWith("#/files")) return { view: "files", rest: hash.slice("#/files".length) };
+  const [, name, rest = ""] = hash.split("?")[0].split("/");
+  if (name === "hosts" && rest) return { view: "host", rest };
+  return { view: Object.hasOwn(PAGES, name) && name !== "host" ? name : "overview", rest: "" };
+}
+
+// The part of the address behind `#` is never sent to a server, so it may hold the code of a sign-in.
 function route() {
-  const place = window.location.hash;
-  if (place.startsWith("#sign-in/")) {
+  const { hash } = window.location;
+  if (hash.startsWith("#sign-in/")) {
     window.history.replaceState(null, "", "#/files/");
-    signIn(place.slice("#sign-in/".length));
+    signIn(hash.slice("#sign-in/".length));
   }
-  const isFiles = window.location.hash.startsWith("#/files");
-  byId("overview").hidden = isFiles;
-  byId("files").hidden = !isFiles;
-  for (const [id, isCurrent] of [["to-overview", !isFiles], ["to-files", isFiles]]) {
-    setAttribute(byId(id), "aria-current", isCurrent ? "page" : null);
+  const before = place;
+  place = placeOf(window.location.hash);
+  if (before.view !== place.view || before.rest !== place.rest) {
+    for (const view of document.querySelectorAll(".view")) view.hidden = view.id !== "files" || place.view !== "files";
+    for (const link of document.querySelectorAll("nav a")) {
+      setAttribute(link, "aria-current", link.dataset.view.split(" ").includes(place.view) ? "page" : null);
+    }
+    setText(byId("view-error"), "");
+    window.scrollTo(0, 0);
   }
-  if (isFiles) openDirectory(window.location.hash.slice("#/files".length));
+  if (place.view === "files") openDirectory(place.rest);
+  refresh();
 }
 
 setInterval(showContact, 1000);
 window.addEventListener("hashchange", route);
-begin().then(route).then(followWork);
-updateGraphs();
-ask();
+byId("skip").addEventListener("click", () => byId("main").focus());
+onSession(refresh);
+begin().then(route);
+follow();

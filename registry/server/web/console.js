@@ -1,9 +1,9 @@
 // What needs a sign-in: the session, and requests to /api/v1/console.
 
-import { setText } from "./dom.js";
+import { byId, setText } from "./dom.js";
+import { request } from "./request.js";
 
 const TIMEOUT_MS = 25000;
-const byId = (id) => document.getElementById(id);
 const listeners = [];
 
 // { role, expires_ms }, or null.
@@ -25,20 +25,12 @@ function setSession(found) {
 
 // The JSON of an answer. Throws an Error whose message is for people.
 export async function ask(path, method = "GET", body = undefined) {
-  const options = { method, cache: "no-store", signal: AbortSignal.timeout(TIMEOUT_MS) };
-  if (method !== "GET") options.headers = { "Content-Type": "application/json" };
-  if (body !== undefined) options.body = JSON.stringify(body);
-  const answer = await fetch(`/api/v1/console/${path}`, options);
-  const text = await answer.text();
-  let content = null;
   try {
-    content = text ? JSON.parse(text) : null;
-  } catch {
-    content = { error: text.trim() };
+    return await request(`console/${path}`, { method, body, timeout: TIMEOUT_MS });
+  } catch (error) {
+    if (error.status === 401 && session) setSession(null);
+    throw error;
   }
-  if (answer.ok) return content;
-  if (answer.status === 401 && session) setSession(null);
-  throw new Error(content?.error ?? `HTTP ${answer.status}`);
 }
 
 export async function signIn(code) {

@@ -1,6 +1,8 @@
 // Building and updating the page. Text goes in as text, never as markup; what has not changed is not touched,
 // so that nothing jumps, and selections and focus stay.
 
+export const byId = (id) => document.getElementById(id);
+
 export function element(tag, attributes = {}, ...children) {
   const node = document.createElement(tag);
   for (const [name, value] of Object.entries(attributes)) setAttribute(node, name, value);
@@ -10,10 +12,18 @@ export function element(tag, attributes = {}, ...children) {
 
 const SVG = "http://www.w3.org/2000/svg";
 
-export function vector(tag, attributes) {
+export function vector(tag, attributes, ...children) {
   const node = document.createElementNS(SVG, tag);
   for (const [name, value] of Object.entries(attributes)) setAttribute(node, name, value);
+  node.append(...children);
   return node;
+}
+
+// Replaces the children of a node, unless it has the same ones already.
+export function setChildren(node, ...children) {
+  const wanted = node.cloneNode(false);
+  wanted.append(...children);
+  if (!wanted.isEqualNode(node)) node.replaceChildren(...wanted.childNodes);
 }
 
 export function setText(node, text) {
@@ -54,24 +64,17 @@ export function keyed(parent, items, keyOf, create, update) {
   }
 }
 
-// A row whose cells are remembered by name.
-export function row(names, headName) {
-  const node = element("tr");
-  node.cells_ = {};
-  for (const name of names) {
-    const cell = name === headName ? element("th", { scope: "row", class: name }) : element("td", { class: name });
-    node.cells_[name] = cell;
-    node.append(cell);
-  }
-  return node;
-}
-
 export function badge(kind, text) {
   return element("span", { class: `badge ${kind}` }, text);
 }
 
-export function setBadge(cell, kind, text) {
-  const node = cell.firstElementChild ?? cell.appendChild(badge(kind, text));
-  setAttribute(node, "class", `badge ${kind}`);
-  setText(node, text);
+// Tiles are { name, value, note, tone, href }; only the first two are needed.
+export function setTiles(list, tiles) {
+  const create = ({ name }) => element("div", {}, element("dt", {}, name), element("dd", {}, element("span"), element("small")));
+  keyed(list, tiles, (tile) => tile.name, create, (node, { value, note = "", tone, href }) => {
+    const [first, second] = node.lastChild.children;
+    setAttribute(first, "class", tone ? `tone-${tone}` : null);
+    setChildren(first, href ? element("a", { href }, value) : value);
+    setText(second, note);
+  });
 }

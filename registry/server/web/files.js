@@ -1,11 +1,10 @@
 // Files: listings of directories, deleted files included.
 
 import { ask, onSession, session } from "./console.js";
-import { element, setText } from "./dom.js";
+import { byId, element, setText } from "./dom.js";
 import { inspect } from "./inspect.js";
 import { ago, bytes, moment } from "./words.js";
 
-const byId = (id) => document.getElementById(id);
 // Percent-encoded, as the server wants it.
 let path = "/";
 // Answers that come after a newer question are dropped.

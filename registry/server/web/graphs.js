@@ -1,72 +1,56 @@
-// The last 24 hours as graphs, drawn from one sample a minute.
+// The graphs of an hour, a day and a month.
 
-import { element, setText, vector } from "./dom.js";
-import { bytes, moment, number } from "./words.js";
+import { chart } from "./chart.js";
+import { byId, setAttribute } from "./dom.js";
+import { pageQuery, request } from "./request.js";
+import { byteRate, bytes, latency, number } from "./words.js";
 
-const EVERY_MS = 60000;
-const WIDTH = 300;
-const HEIGHT = 64;
-const DAY_MS = 24 * 3600000;
-// A longer pause between samples is a gap in the line.
-const GAP_MS = 5 * 60000;
-const byId = (id) => document.getElementById(id);
+const RANGES = ["hour", "day", "month"];
+// The server adds a sample every ten seconds.
+const EVERY_MS = 10000;
 
-const milliseconds = (microseconds) => `${(microseconds / 1000).toFixed(microseconds < 10000 ? 1 : 0)} ms`;
-const GRAPHS = [
-  { name: "Space used", value: (s) => s.used_bytes, show: bytes },
-  { name: "Disks that answer", value: (s) => s.disks_up, show: number },
-  { name: "Blocks read a minute", value: (s) => s.reads, show: number },
-  { name: "Blocks written a minute", value: (s) => s.writes, show: number },
-  { name: "Slowest disk, reads (p99)", value: (s) => s.read_p99_us, show: milliseconds },
-  { name: "Slowest disk, writes (p99)", value: (s) => s.write_p99_us, show: milliseconds },
-];
+const short = (count) => (count >= 1e6 ? `${count / 1e6}M` : count >= 1e3 ? `${count / 1e3}K` : String(count));
+// `least` is the lowest top of an axis, so that noise stays flat.
+const BYTE_RATE = { show: byteRate, tick: byteRate, base: 2, least: 2 ** 20 };
+const BYTES = { show: bytes, tick: bytes, base: 2, least: 2 ** 20 };
+const RATE = { show: (count) => `${number(count)}/s`, tick: (count) => `${short(count)}/s`, base: 10, least: 4 };
+const COUNT = { show: number, tick: short, base: 10, least: 4 };
+const LATENCY = { show: latency, tick: (micros) => `${micros / 1000} ms`, base: 10, least: 400 };
 
-function build() {
-  for (const graph of GRAPHS) {
-    graph.line = vector("path", { class: "line" });
-    graph.now = element("strong");
-    graph.range = element("small");
-    const drawing = vector("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, preserveAspectRatio: "none", "aria-hidden": "true" });
-    drawing.append(graph.line);
-    byId("graphs").append(element("figure", {}, element("figcaption", {}, graph.name, " ", graph.now), drawing, graph.range));
+const GRAPHS = {
+  throughput: { title: "Throughput of blocks", unit: BYTE_RATE, lines: [["read_bytes", "read"], ["written_bytes", "written"]] },
+  operations: { title: "Operations", unit: RATE, lines: [["reads", "read"], ["writes", "write"], ["metadata_requests", "metadata"]] },
+  metadata: { title: "Metadata latency, p99", unit: LATENCY, lines: [["query_p99_us", "queries"], ["change_p99_us", "changes"]] },
+  space: { title: "Space", unit: BYTES, lines: [["used_bytes", "used"], ["available_bytes", "available"]] },
+  slowest: { title: "Latency of the slowest disk, p99", unit: LATENCY, lines: [["disk_read_p99_us", "reads"], ["disk_write_p99_us", "writes"]] },
+  median: { title: "Metadata latency, median", unit: LATENCY, lines: [["query_p50_us", "queries"], ["change_p50_us", "changes"]] },
+  disks: { title: "Silent disks", unit: COUNT, lines: [["stale_disks", "stale"]] },
+  damage: { title: "Damaged files", unit: COUNT, lines: [["endangered_files", "endangered"], ["unreadable_files", "unreadable"]] },
+  clients: { title: "Clients", unit: COUNT, lines: [["clients", "connected"]] },
+};
+
+let cached = { range: null };
+
+export async function loadHistory(range) {
+  if (cached.range !== range || performance.now() - cached.at > EVERY_MS) {
+    cached = { range, at: performance.now(), history: await request(`samples?range=${range}`) };
   }
+  return cached.history;
 }
 
-// A path through the values, with the highest at the top and zero at the bottom.
-function draw(samples, value, highest, end) {
-  const x = (sample) => (WIDTH * (sample.time_ms - (end - DAY_MS))) / DAY_MS;
-  const y = (sample) => HEIGHT - 2 - ((HEIGHT - 4) * value(sample)) / highest;
-  let last = -Infinity;
-  const steps = samples.map((sample) => {
-    const step = `${sample.time_ms - last > GAP_MS ? "M" : "L"}${x(sample).toFixed(1)} ${y(sample).toFixed(1)}`;
-    last = sample.time_ms;
-    return step;
-  });
-  return steps.join("");
+// Returns the function that draws a history up to a time.
+export function graphPanel(parent, names) {
+  const charts = names.map((name) => chart(parent, GRAPHS[name]));
+  return (history, end) => charts.forEach((draw) => draw(history, end));
 }
 
-function show(samples) {
-  byId("graphs-section").hidden = samples.length < 2;
-  if (samples.length < 2) return;
-  const newest = samples[samples.length - 1];
-  for (const { value, show: text, line, now, range } of GRAPHS) {
-    const values = samples.map(value);
-    const highest = Math.max(...values);
-    line.setAttribute("d", draw(samples, value, Math.max(highest, 1), newest.time_ms));
-    setText(now, text(value(newest)));
-    setText(range, `${text(Math.min(...values))} to ${text(highest)}`);
-  }
-  setText(byId("graphs-since"), `since ${moment(samples[0].time_ms)}`);
-}
+const showAll = graphPanel(byId("all-graphs"), Object.keys(GRAPHS));
 
-export async function updateGraphs() {
-  try {
-    const answer = await fetch("/api/v1/samples", { cache: "no-store", signal: AbortSignal.timeout(5000) });
-    if (answer.ok) show(await answer.json());
-  } catch {
-    // The header says that the contact is lost.
-  }
-  setTimeout(updateGraphs, EVERY_MS);
+export async function loadGraphs({ time_ms }) {
+  const range = RANGES.find((name) => name === pageQuery().get("range")) ?? RANGES[0];
+  const history = await loadHistory(range);
+  return () => {
+    [...byId("ranges").children].forEach((link, index) => setAttribute(link, "aria-current", RANGES[index] === range ? "true" : null));
+    showAll(history, time_ms);
+  };
 }
-
-build();

@@ -1,33 +1,21 @@
-// The 256 shards as a grid, the CDC and the registry as a list, and the details of one group.
+// The 256 shards as a grid, their servers, the CDC and the registry. A cell shows a state, never a name: names can be long.
 
-import { element, keyed, row, setAttribute, setBadge, setText } from "./dom.js";
+import { badge, byId, element, setAttribute, setChildren, setText } from "./dom.js";
+import { request } from "./request.js";
+import { hostLink, table } from "./table.js";
 import { GROUP_STATES } from "./words.js";
 
 const COLUMNS = 16;
 const SHARDS = 256;
-const byId = (id) => document.getElementById(id);
+const SIGNS = { ok: "", warn: "!", bad: "✕" };
 const buttons = [];
-let groups = [];
+let known = { groups: [], hosts: {} };
 let chosen = 0;
+// The server whose shards are marked, or null.
+let marked = null;
 
-const indexOf = (node) => node.replace(/^\D+/, "");
-
-// What a cell says: who leads, or what is wrong.
-function sign(group) {
-  switch (group.state) {
-    case "ok": return indexOf(group.leader);
-    case "at_risk": return `${indexOf(group.leader)}!`;
-    case "no_leader": return "–";
-    case "no_quorum": return "✕";
-    default: return "?";
-  }
-}
-
-function describe(group) {
-  const words = GROUP_STATES[group.state][1];
-  const leader = group.leader ?? "nobody";
-  return `${group.group}: ${words}, led by ${leader}`;
-}
+const replicasOf = (group) => group.replicas.map(({ node, up, trouble }) => (up && !trouble ? node : `${node} (${trouble ?? "silent"})`)).join(", ") || "none";
+const describe = (group) => `${group.group}: ${GROUP_STATES[group.state][1]}${group.leader ? `, led by ${group.leader}` : ""}`;
 
 function build() {
   const head = element("tr", {}, element("td"));
@@ -36,7 +24,7 @@ function build() {
   for (let first = 0; first < SHARDS; first += COLUMNS) {
     const line = element("tr", {}, element("th", { scope: "row" }, String(first)));
     for (let shard = first; shard < first + COLUMNS; shard += 1) {
-      const button = element("button", { type: "button", tabindex: shard === chosen ? 0 : -1 }, "?");
+      const button = element("button", { type: "button", tabindex: shard === chosen ? 0 : -1 });
       button.addEventListener("click", () => choose(shard));
       button.addEventListener("focus", () => choose(shard));
       button.addEventListener("mouseenter", () => showDetail(shard));
@@ -66,75 +54,95 @@ function choose(shard) {
 }
 
 function showDetail(shard) {
-  const group = groups[shard];
-  const box = byId("detail");
-  if (!group) return;
-  if (!box.firstChild) box.append(element("h3"), element("p"), element("ul"));
-  const [title, state, list] = box.children;
-  setText(title, group.group);
-  setText(state, `State: ${GROUP_STATES[group.state][1]}. Leader: ${group.leader ?? "none known"}.`);
-  keyed(list, group.replicas, (replica) => replica.node, () => element("li"), (item, replica) => {
-    const role = replica.node === group.leader ? ", leads" : "";
-    setText(item, `${replica.node}: ${replica.up ? "up" : "not heard from"}${role}`);
-  });
+  const group = known.groups[shard];
+  if (group) setChildren(byId("shard-detail"), describe(group), element("br"), element("small", {}, `Replicas: ${replicasOf(group)}`));
 }
 
-function showLegend() {
-  const counts = new Map();
-  for (const group of groups.slice(0, SHARDS)) {
-    const led = group.state === "ok" || group.state === "at_risk";
-    const key = led ? group.leader : group.state;
-    counts.set(key, (counts.get(key) ?? 0) + 1);
+function showLegend(shards) {
+  const entries = Object.entries(GROUP_STATES).map(([state, [tone, words]]) => {
+    const count = shards.filter((group) => group.state === state).length;
+    return count > 0 && element("li", {}, element("span", { class: "swatch", "data-tone": tone, "aria-hidden": "true" }, SIGNS[tone]), `${count} ${words}`);
+  });
+  setChildren(byId("legend"), ...entries.filter(Boolean));
+}
+
+// Silent ones first.
+function serversOf(shards) {
+  const servers = new Map();
+  for (const { replicas, leader } of shards) {
+    for (const { node, up } of replicas) {
+      const server = servers.get(node) ?? servers.set(node, { node, up, replicas: 0, leads: 0 }).get(node);
+      server.replicas += 1;
+      server.leads += Number(up && node === leader);
+    }
   }
-  const troubles = { no_leader: "–", no_quorum: "✕", missing: "?" };
-  const entries = [...counts].sort(([a], [b]) => (a < b ? -1 : 1)).map(([key, count]) => ({
-    key,
-    sign: troubles[key] ?? indexOf(key),
-    state: troubles[key] ? key : null,
-    words: troubles[key] ? `${GROUP_STATES[key][1]}: ${count}` : `${key} leads ${count}`,
-  }));
-  if (groups.some((group) => group.state === "at_risk")) {
-    entries.push({ key: "at_risk", sign: "!", state: "at_risk", words: "one more failure costs the majority" });
-  }
-  keyed(byId("legend"), entries, (entry) => entry.key, createEntry, updateEntry);
+  return [...servers.values()].sort((a, b) => a.up - b.up || a.node.localeCompare(b.node, "en", { numeric: true }));
 }
 
-function createEntry() {
-  return element("li", {}, element("span", { class: "swatch" }), element("span"));
-}
-
-function updateEntry(node, entry) {
-  const [swatch, words] = node.children;
-  setText(swatch, entry.sign);
-  setAttribute(swatch, "data-leader", entry.state ? null : Number(entry.sign) % 5);
-  setAttribute(swatch, "data-state", entry.state);
-  setText(words, entry.words);
-}
-
-function showSingles() {
-  const body = document.querySelector("#singles tbody");
-  const create = () => row(["group", "state", "leader", "replicas"], "group");
-  keyed(body, groups.slice(SHARDS), (group) => group.group, create, (node, group) => {
-    setText(node.cells_.group, group.group === "cdc" ? "CDC" : group.group);
-    setBadge(node.cells_.state, ...GROUP_STATES[group.state]);
-    setText(node.cells_.leader, group.leader ?? "none");
-    setText(node.cells_.replicas, group.replicas.map((r) => (r.up ? r.node : `${r.node} (silent)`)).join(", ") || "none");
+function markButton({ node }) {
+  const button = element("button", { type: "button", class: "plain", "aria-pressed": node === marked }, node);
+  button.addEventListener("click", () => {
+    marked = node === marked ? null : node;
+    // In place, so that the button keeps the focus.
+    for (const other of byId("leaders").querySelectorAll("button")) setAttribute(other, "aria-pressed", other.textContent === marked);
+    draw();
   });
+  return button;
 }
 
-export function showGroups(all) {
-  if (buttons.length === 0) build();
-  groups = all;
-  groups.slice(0, SHARDS).forEach((group, shard) => {
-    const button = buttons[shard];
-    setText(button, sign(group));
-    const led = group.state === "ok" || group.state === "at_risk";
-    setAttribute(button, "data-leader", led ? Number(indexOf(group.leader)) % 5 : null);
-    setAttribute(button, "data-state", group.state);
-    setAttribute(button, "aria-label", describe(group));
-    setAttribute(button, "title", describe(group));
+const showServers = table(byId("leaders"), {
+  keyOf: (server) => server.node,
+  empty: "No shard server has registered.",
+  columns: [
+    ["Process", "", markButton],
+    ["Host", "wide", (server) => hostLink(known.hosts[server.node])],
+    ["State", "", (server) => (server.up ? badge("ok", "up") : badge("bad", "silent"))],
+    ["Replicas", "number", (server) => server.replicas],
+    ["Leads", "number", (server) => server.leads],
+  ],
+});
+
+const showSingles = table(byId("singles"), {
+  keyOf: (group) => group.group,
+  empty: "",
+  columns: [
+    ["Group", "", (group) => (group.group === "cdc" ? "CDC" : group.group)],
+    ["State", "", (group) => badge(...GROUP_STATES[group.state])],
+    ["Leader", "", (group) => group.leader ?? "none"],
+    ["Replicas", "prose", replicasOf],
+  ],
+});
+
+function draw() {
+  const shards = known.groups.slice(0, SHARDS);
+  shards.forEach((group, shard) => {
+    const [tone] = GROUP_STATES[group.state];
+    setText(buttons[shard], SIGNS[tone]);
+    setAttribute(buttons[shard], "data-tone", tone);
+    setAttribute(buttons[shard], "data-marked", marked && group.leader === marked);
+    setAttribute(buttons[shard], "aria-label", describe(group));
   });
-  showLegend();
-  showSingles();
+  showLegend(shards);
+  showServers(serversOf(shards));
+  showSingles(known.groups.slice(SHARDS));
   if (!document.querySelector("#shards button:hover")) showDetail(chosen);
+}
+
+// A trouble of a replica becomes the state of its group, unless that is worse.
+function addTroubles({ groups, troubles }) {
+  const rank = (state) => Object.keys(SIGNS).indexOf(GROUP_STATES[state][0]);
+  for (const { group: at, node, kind } of troubles) {
+    groups[at].replicas.find((replica) => replica.node === node).trouble = kind;
+    if (rank(kind) > rank(groups[at].state)) groups[at].state = kind;
+  }
+}
+
+export async function loadGroups() {
+  const answer = await request("groups");
+  addTroubles(answer);
+  return () => {
+    if (buttons.length === 0) build();
+    known = answer;
+    draw();
+  };
 }

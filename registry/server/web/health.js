@@ -1,17 +1,24 @@
-// Health in words, and the totals.
+// Health in words: the headline, and the findings with their remedies.
 
-import { element, keyed, setAttribute, setText } from "./dom.js";
-import { SEVERITIES, bytes, number } from "./words.js";
+import { badge, byId, element, keyed, setAttribute, setChildren, setText } from "./dom.js";
+import { SEVERITIES, counted } from "./words.js";
 
-const byId = (id) => document.getElementById(id);
+// The others wait behind a button, so that the rest of the overview stays in sight.
+const FIRST_FINDINGS = 2;
+const more = byId("findings-more");
+let shown = null;
 
 export function showHealth(health) {
-  const [kind, word] = SEVERITIES[health.severity];
+  shown = health;
+  const isOpen = more.getAttribute("aria-expanded") === "true";
+  const others = health.findings.slice(FIRST_FINDINGS);
   setAttribute(byId("health"), "data-severity", health.severity);
-  setAttribute(byId("severity"), "class", `badge ${kind}`);
-  setText(byId("severity"), word);
-  setText(byId("headline-text"), health.headline);
-  keyed(byId("findings"), withKeys(health.findings), (finding) => finding.key, createFinding, updateFinding);
+  setText(byId("headline"), health.headline);
+  const findings = withKeys(isOpen ? health.findings : health.findings.slice(0, FIRST_FINDINGS));
+  keyed(byId("findings"), findings, (finding) => finding.key, createFinding, updateFinding);
+  more.hidden = others.length === 0;
+  const codes = [...new Set(others.map((finding) => finding.code))].join(", ");
+  setText(more, isOpen ? "Show fewer" : `Show ${counted(others.length, "more finding")}: ${codes}`);
 }
 
 // One code may have several findings, as for two classes of disks.
@@ -25,56 +32,17 @@ function withKeys(findings) {
 }
 
 function createFinding() {
-  const parts = {
-    severity: element("span"),
-    what: element("span"),
-    code: element("span", { class: "code" }),
-    affects: element("p", { class: "affects" }),
-    remedy: element("code"),
-  };
-  const what = element("p", { class: "what" }, parts.severity, " ", parts.what, " ", parts.code);
-  const node = element("li", {}, what, parts.affects, element("p", { class: "remedy" }, "Next: ", parts.remedy));
-  node.parts = parts;
-  return node;
+  return element("li", {}, ...["what", "affects", "remedy"].map((part) => element("p", { class: part })));
 }
 
 function updateFinding(node, finding) {
-  const [kind, word] = SEVERITIES[finding.severity];
-  setAttribute(node.parts.severity, "class", `badge ${kind}`);
-  setText(node.parts.severity, word);
-  setText(node.parts.what, finding.what);
-  setText(node.parts.code, finding.code);
-  setText(node.parts.affects, `Affects: ${finding.affects}`);
-  setText(node.parts.remedy, finding.remedy);
+  const [what, affects, remedy] = node.children;
+  setChildren(what, badge(...SEVERITIES[finding.severity]), ` ${finding.what} `, element("small", { class: "code" }, finding.code));
+  setText(affects, `Affects: ${finding.affects}`);
+  setChildren(remedy, "Next: ", element("code", {}, finding.remedy));
 }
 
-export function showTotals(status) {
-  const { totals, groups } = status;
-  const percent = totals.capacity_bytes > 0 ? (100 * totals.used_bytes) / totals.capacity_bytes : 0;
-  const disks = Object.values(totals.services).reduce((sum, count) => sum + count, 0);
-  const led = groups.filter((group) => group.state === "ok" || group.state === "at_risk").length;
-  const up = status.nodes.filter((node) => node.up).length;
-  const tiles = [
-    ["Capacity", bytes(totals.capacity_bytes), totals.classes.map((c) => `${c.class} ${bytes(c.capacity_bytes)}`).join(" · ")],
-    ["Used by blocks", bytes(totals.used_bytes), `${percent.toFixed(percent < 10 ? 1 : 0)} % of capacity`],
-    ["Free to write", bytes(totals.available_bytes), totals.classes.map((c) => `${c.class} ${bytes(c.available_bytes)}`).join(" · ")],
-    ["Blocks", number(totals.blocks), ""],
-    ["Disks active", `${totals.services.active} of ${disks}`, `in ${status.domains.length} failure domains`],
-    ["Groups served", `${led} of ${groups.length}`, "256 shards, CDC, registry"],
-    ["Processes up", `${up} of ${status.nodes.length}`, ""],
-    ["Map epoch", number(status.epoch), "grows with every change"],
-  ];
-  keyed(byId("totals"), tiles, ([name]) => name, createTile, updateTile);
-}
-
-function createTile([name]) {
-  const parts = { value: element("span"), note: element("small") };
-  const node = element("div", {}, element("dt", {}, name), element("dd", {}, parts.value, parts.note));
-  node.parts = parts;
-  return node;
-}
-
-function updateTile(node, [, value, note]) {
-  setText(node.parts.value, value);
-  setText(node.parts.note, note);
-}
+more.addEventListener("click", () => {
+  setAttribute(more, "aria-expanded", more.getAttribute("aria-expanded") !== "true");
+  showHealth(shown);
+});

@@ -1,11 +1,10 @@
 // One path in detail: where its blocks are, its versions, and the policies of a directory.
 
 import { ask } from "./console.js";
-import { badge, element, setText } from "./dom.js";
+import { badge, byId, element, setText } from "./dom.js";
 import { describe, policyEditor } from "./policies.js";
-import { SERVICE_STATES, bytes, limit, moment, number } from "./words.js";
+import { SERVICE_STATES, bytes, moment, number } from "./words.js";
 
-const byId = (id) => document.getElementById(id);
 const dialog = byId("inspector");
 const ORIGINS = { here: "set here", inherited: "inherited", default: "default" };
 
@@ -108,7 +107,7 @@ async function quota(path) {
     const { bytes_max = null, files_max = null } = limits ?? {};
     size.value = bytes_max === null ? "" : bytes_max / 2 ** 30;
     files.value = files_max ?? "";
-    const parts = [bytes_max !== null && limit(bytes_max), files_max !== null && `${number(files_max)} files`];
+    const parts = [bytes_max !== null && bytes(bytes_max), files_max !== null && `${number(files_max)} files`];
     setText(now, `Quota: ${parts.filter(Boolean).join(", ") || "none of its own"}`);
   };
   const typed = (input, unit) => (input.value === "" ? null : Math.round(input.value * unit));

@@ -1,10 +1,9 @@
 // Disks in the hands of an operator: what emptying one would mean, and changes of its state.
 
 import { ask } from "./console.js";
-import { element, setText } from "./dom.js";
+import { byId, element, setText } from "./dom.js";
 import { SERVICE_STATES, bytes, number } from "./words.js";
 
-const byId = (id) => document.getElementById(id);
 const dialog = byId("manager");
 const CHANGES = [
   ["active", "Return to service", "New blocks and reads go to this disk again."],
@@ -46,8 +45,8 @@ async function answer(asked) {
   }
 }
 
-export function manage(service) {
-  setText(byId("manager-title"), `Disk ${service}`);
+export function manage({ service, host, device, serial }) {
+  setText(byId("manager-title"), [`Disk ${service}`, host.name, device, serial].filter(Boolean).join(" · "));
   byId("manager-content").replaceChildren("…");
   dialog.showModal();
   answer(ask(`disks/${service}`));

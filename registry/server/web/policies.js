@@ -1,7 +1,7 @@
 // Policies in words, and a form for each kind.
 
 import { element } from "./dom.js";
-import { limit } from "./words.js";
+import { bytes } from "./words.js";
 
 const DAY_MS = 24 * 3600000;
 const UNITS = { M: 2 ** 20, K: 2 ** 10, "": 1 };
@@ -11,12 +11,12 @@ const EDITS = { Off: "only replacing", Append: "appending and replacing", On: "i
 export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit }) {
   const span = (ms) => (ms === null ? "forever" : ms === DAY_MS ? "1 day" : `${+(ms / DAY_MS).toPrecision(3)} days`);
   if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}`];
-  if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${limit(row.extent_bytes_max)}`).join(", ")];
-  if (Class) return ["Disks", `flash up to ${limit(Class.flash_bytes_max)}, then hard disks`];
+  if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${bytes(row.extent_bytes_max)}`).join(", ")];
+  if (Class) return ["Disks", `flash up to ${bytes(Class.flash_bytes_max)}, then hard disks`];
   if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${span(Age.hdd_after_ms)}`];
   if (Edit) return ["Changing files", EDITS[Edit]];
-  if (Stripe) return ["Stripe", limit(Stripe.stripe_bytes)];
-  return ["In the metadata", `files up to ${limit(Inline.inline_bytes_max)}`];
+  if (Stripe) return ["Stripe", bytes(Stripe.stripe_bytes)];
+  return ["In the metadata", `files up to ${bytes(Inline.inline_bytes_max)}`];
 }
 
 // A number of units. With a word for `none`, the field may be empty.

@@ -1,19 +1,19 @@
 // Background work: its rate and the time left. Operators pause and throttle it.
 
-import { ask, onSession, session } from "./console.js";
-import { element, keyed, setBadge, setText } from "./dom.js";
-import { bytes, number, span } from "./words.js";
+import { ask } from "./console.js";
+import { badge, byId, element, keyed, setChildren, setText } from "./dom.js";
+import { byteRate, bytes, counted, span } from "./words.js";
 
-const EVERY_MS = 2000;
 const PAUSE_MS = 3600 * 1000;
-const byId = (id) => document.getElementById(id);
 // [title, what it does, what is left in words]
 const KINDS = {
-  repair: ["Repair", "Rebuilds the blocks of lost and drained disks.", (left) => `${number(left)} files`],
+  repair: ["Repair", "Rebuilds the blocks of lost and drained disks.", (left) => counted(left, "file")],
   balance: ["Balance", "Moves blocks from full disks to emptier ones.", bytes],
   scrub: ["Scrub", "Verifies all blocks.", bytes],
-  collect: ["Collect", "Erases expired versions for good.", (left) => `${number(left)} blocks`],
+  collect: ["Collect", "Erases expired versions for good.", (left) => counted(left, "block")],
+  convert: ["Convert", "Encodes old files anew under their present policy.", bytes],
 };
+let isRefreshing = false;
 
 function state({ paused_ms, collectors, progress }) {
   if (paused_ms > 0) return ["warn", `paused for ${span(paused_ms)}`];
@@ -24,10 +24,10 @@ function state({ paused_ms, collectors, progress }) {
 
 function limitForm(kind) {
   const input = element("input", { type: "number", min: "0.1", max: "1000000", step: "any", placeholder: "default" });
-  const form = element("form", { class: "operator" }, element("label", {}, input, " MB/s "), element("button", {}, "Set limit"));
+  const form = element("form", {}, element("label", {}, input, " M/s "), element("button", {}, "Set limit"));
   form.addEventListener("submit", (event) => {
     event.preventDefault();
-    request(`work/${kind}`, "POST", { bytes_per_second: input.value ? Math.round(input.value * 1e6) : null });
+    send(`work/${kind}`, "POST", { bytes_per_second: input.value ? Math.round(input.value * 2 ** 20) : null });
   });
   return form;
 }
@@ -35,29 +35,29 @@ function limitForm(kind) {
 function create({ kind }) {
   const [title, purpose] = KINDS[kind];
   const parts = { state: element("span"), facts: element("p"), pause: element("button", { type: "button" }) };
-  const card = element("div", { id: `work-${kind}`, role: "group", "aria-label": title });
-  card.append(element("h3", {}, title, " ", parts.state), element("p", { class: "hint" }, purpose), parts.facts, element("p", { class: "operator" }, parts.pause));
-  if (kind !== "collect") card.append(limitForm(kind));
-  parts.pause.addEventListener("click", () => request(`work/${kind}`, "POST", { pause_ms: card.isPaused ? 0 : PAUSE_MS }));
-  return Object.assign(card, { parts });
+  const name = element("div", {}, element("h3", {}, title, " ", parts.state), element("p", { class: "hint" }, purpose));
+  const controls = element("div", { class: "controls operator" }, parts.pause, kind === "collect" ? "" : limitForm(kind));
+  const line = element("div", { id: `work-${kind}`, role: "group", "aria-label": title }, name, parts.facts, controls);
+  parts.pause.addEventListener("click", () => send(`work/${kind}`, "POST", { pause_ms: line.isPaused ? 0 : PAUSE_MS }));
+  return Object.assign(line, { parts });
 }
 
-function update(card, work) {
+function update(line, work) {
   const { bytes_per_second, left, seconds_left } = work.progress;
   const facts = [
-    bytes_per_second && `${bytes(bytes_per_second)}/s`,
+    bytes_per_second && byteRate(bytes_per_second),
     left && `${KINDS[work.kind][2](left)} left`,
     seconds_left && `about ${span(seconds_left * 1000)}`,
-    work.limit && `limit ${bytes(work.limit)}/s for each collector`,
+    work.limit && `limit ${byteRate(work.limit)} for each collector`,
   ];
-  card.isPaused = work.paused_ms > 0;
-  setBadge(card.parts.state, ...state(work));
-  setText(card.parts.facts, facts.filter(Boolean).join(" · "));
-  setText(card.parts.pause, card.isPaused ? "Resume" : "Pause for an hour");
+  line.isPaused = work.paused_ms > 0;
+  setChildren(line.parts.state, badge(...state(work)));
+  setText(line.parts.facts, facts.filter(Boolean).join(" · "));
+  setText(line.parts.pause, line.isPaused ? "Resume" : "Pause for an hour");
 }
 
 // The error of a change stays until the next change.
-async function request(path, method, body) {
+async function send(path, method, body) {
   const error = byId(body ? "work-change-error" : "work-error");
   try {
     keyed(byId("work"), await ask(path, method, body), (work) => work.kind, create, update);
@@ -67,12 +67,9 @@ async function request(path, method, body) {
   }
 }
 
-export async function followWork() {
-  if (session) await request("work");
-  setTimeout(followWork, EVERY_MS);
+export async function refreshWork() {
+  if (isRefreshing) return;
+  isRefreshing = true;
+  await send("work");
+  isRefreshing = false;
 }
-
-onSession((found) => {
-  byId("work").hidden = !found;
-  byId("work-sign-in").hidden = Boolean(found);
-});

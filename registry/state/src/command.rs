@@ -1,9 +1,13 @@
 //! Commands of the registry's Raft log.
 
+use eggs_proto::activity::ProcessDescription;
+use eggs_proto::location::{LocationClaim, ReviewProgress};
 use eggs_proto::meta::GroupMembers;
+use eggs_proto::recovery::RecoveryPlan;
 use eggs_proto::registry::{
     DiskPace, SchemeInUse, ServiceRegistration, ServiceReport, SpaceReport,
 };
+use eggs_proto::replicas::ReplicaReport;
 use eggs_proto::settings::SettingChange;
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
@@ -12,7 +16,7 @@ use eggs_proto::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::SlowRules;
+use crate::{ClusterActivity, NewEvent, SlowRules};
 
 /// A command. The position of a variant is its number in the log: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,6 +127,32 @@ pub enum RegistryCommand {
     },
     /// The operator changes a setting.
     ChangeSetting(SettingChange),
+    /// A process says where it runs.
+    Describe {
+        /// The process.
+        node: NodeId,
+        /// Its host and its drives.
+        description: ProcessDescription,
+    },
+    /// The leader reports the load of the cluster.
+    NoteActivity(ClusterActivity),
+    /// The leader adds to the log of events.
+    NoteEvents(Vec<NewEvent>),
+    /// A process reports the condition of its replicas.
+    NoteReplicas {
+        /// The process.
+        node: NodeId,
+        /// Its report.
+        report: ReplicaReport,
+    },
+    /// A process asks to act under its name, and to serve its disks.
+    ClaimLocation(LocationClaim),
+    /// A collector has reviewed the extents of some shards on a disk.
+    NoteReview(ReviewProgress),
+    /// A recovery has founded groups anew.
+    NoteRecovery(RecoveryPlan),
+    /// A collector or a shard reports news about the data.
+    NoteData(eggs_proto::damage::DataNews),
 }
 
 impl RegistryCommand {
@@ -134,14 +164,20 @@ impl RegistryCommand {
             Self::Claim { node, .. } | Self::NoteProgram { node, .. } => Some(*node),
             Self::SetServiceState { .. }
             | Self::Observe(_)
+            | Self::ClaimLocation(_)
+            | Self::NoteReview(_)
             | Self::NoteMembers(_)
             | Self::Retire { .. }
+            | Self::NoteRecovery(_)
+            | Self::NoteReplicas { .. }
             | Self::NoteSpace { .. }
             | Self::NoteLatencies { .. }
             // Schemes are few and expire.
             | Self::NoteSchemes { .. }
             | Self::ReplaceSchemes { .. }
             | Self::RaiseLevel { .. }
+            // At most one small record per shard.
+            | Self::NoteData(_)
             // Quotas are few and small.
             | Self::SetQuota { .. }
             // So are settings and identities.
@@ -151,6 +187,10 @@ impl RegistryCommand {
             | Self::RevokeIdentity { .. }
             // At most one small record per known process.
             | Self::NoteMetricsAddress { .. }
+            | Self::Describe { .. }
+            // The load is one record, and the log of events is bounded.
+            | Self::NoteActivity(_)
+            | Self::NoteEvents(_)
             // Succession frees space in the end, and its rate is limited.
             | Self::NameSuccessor { .. } => None,
         }

@@ -21,16 +21,21 @@
 //! **Invariant:** keys of block services have a table of their own and are never part of a
 //! [`eggs_proto::ClusterMap`].
 
+mod activity;
 mod command;
 mod condition;
+mod data;
 mod disk_latency;
+mod events;
 mod fill_level;
 mod health;
+mod inventory;
 mod limits;
 mod machine;
 mod ops;
 mod record;
 mod redundancy_guard;
+mod replicas;
 mod schemes;
 mod services;
 mod tables;
@@ -38,17 +43,30 @@ mod totals;
 mod transaction;
 mod view;
 
+pub use activity::{ClusterActivity, LISTED_CLIENTS_MAX};
 pub use command::{Beat, LatencyReport, Observation, Registration, RegistryCommand};
 pub use condition::ServiceCondition;
+pub use data::{DataView, data_status, is_news};
 pub use disk_latency::{DiskLatency, LATENCY_AGE_MS_MAX, PARDON_MS, PEERS_MIN, SlowRules};
+pub use events::{
+    ClusterEvent, EVENTS_MAX, EventKind, EventNumber, EventSubject, LoggedEvent, NewEvent,
+    NotedCondition, detect_events, latest_events,
+};
 pub use fill_level::FillLevel;
-pub use health::{GroupCondition, HEALTH_CODES, health};
+pub use health::{
+    GroupCondition, HEALTH_CODES, IF_LOST, health, registry_without_quorum, replica_troubles,
+};
+pub use inventory::{HostRecord, devices, hosts, is_described};
 pub use limits::{
-    ADDRESS_BYTES_MAX, ELAPSED_MS_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX, SCHEME_AGAIN_MS,
-    SCHEME_KEPT_MS, SERVICES_MAX, SERVICES_PER_NODE_MAX, STALE_MS, SUCCESSION_PAUSE_MS,
+    ADDRESS_BYTES_MAX, BACKUP_AGE_MS_MAX, ELAPSED_MS_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX,
+    SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SERVICES_MAX, SERVICES_PER_NODE_MAX, STALE_MS,
+    SUCCESSION_PAUSE_MS,
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
+pub use ops::lost_processes;
 pub use ops::settings;
+pub use ops::{NameContender, is_granted, reviews};
+pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
 pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};

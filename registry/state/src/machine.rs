@@ -30,6 +30,10 @@ impl StateMachine for RegistryMachine {
             Err(CommandError::Fault(fault)) => Err(fault),
         }
     }
+
+    fn skip_ids(&self, store: &mut dyn Store, _now: eggs_proto::Time) -> Result<(), Fault> {
+        ops::skip_epochs(store)
+    }
 }
 
 fn answer(outcome: RegistryOutcome) -> Vec<u8> {
@@ -42,7 +46,7 @@ fn apply(
     command: &[u8],
 ) -> Result<RegistryReply, CommandError> {
     let command: RegistryCommand = decode_command("the registry", command)?;
-    let mut tx = Transaction::begin(store, context.now)?;
+    let mut tx = Transaction::begin(store, context)?;
     let mut reply = RegistryReply::Done;
     match command {
         RegistryCommand::RegisterNode(registration) => ops::register_node(&mut tx, registration)?,
@@ -51,8 +55,16 @@ fn apply(
         }
         RegistryCommand::Observe(observation) => ops::observe(&mut tx, &observation)?,
         RegistryCommand::Claim { node, incarnation } => ops::claim(&mut tx, node, incarnation)?,
+        RegistryCommand::ClaimLocation(claim) => {
+            reply = RegistryReply::Verdicts(ops::claim_location(&mut tx, &claim)?);
+        }
+        RegistryCommand::NoteReview(progress) => ops::note_review(&mut tx, &progress)?,
         RegistryCommand::NoteMembers(groups) => ops::note_members(&mut tx, groups)?,
+        RegistryCommand::NoteRecovery(plan) => ops::note_recovery(&mut tx, plan)?,
         RegistryCommand::Retire { node } => ops::retire(&mut tx, node)?,
+        RegistryCommand::NoteReplicas { node, report } => {
+            ops::note_replicas(&mut tx, node, report)?;
+        }
         RegistryCommand::NoteSpace { node, report } => ops::note_space(&mut tx, node, report)?,
         RegistryCommand::NoteLatencies { rules, timed } => {
             ops::note_latencies(&mut tx, &rules, &timed)?
@@ -66,6 +78,12 @@ fn apply(
         RegistryCommand::NoteMetricsAddress { node, address } => {
             ops::note_metrics_address(&mut tx, node, address)?;
         }
+        RegistryCommand::Describe { node, description } => {
+            ops::describe(&mut tx, node, description)?;
+        }
+        RegistryCommand::NoteActivity(activity) => ops::note_activity(&mut tx, activity)?,
+        RegistryCommand::NoteEvents(events) => ops::note_events(&mut tx, events)?,
+        RegistryCommand::NoteData(news) => ops::note_data(&mut tx, news)?,
         RegistryCommand::SetQuota { dir, limits } => ops::set_quota(&mut tx, dir, limits)?,
         RegistryCommand::NoteProgram { node, program } => {
             reply = RegistryReply::Admission(ops::note_program(&mut tx, node, program)?);

@@ -17,7 +17,7 @@ use crate::ServiceCondition;
 pub(crate) struct ClusterRecord {
     /// Version of the cluster map.
     pub epoch: Epoch,
-    /// Log time of the last command.
+    /// Timestamp of the last command.
     pub time: Time,
     /// Observed time: milliseconds during which a leader accepted heartbeats.
     pub observed_ms: u64,
@@ -34,6 +34,13 @@ pub(crate) struct ClusterRecord {
 }
 
 impl ClusterRecord {
+    /// The date of a last heartbeat, moved back if the date has stepped back since. Otherwise a
+    /// dead disk would look recently seen, and its blocks would not be rebuilt.
+    pub(crate) fn last_seen(&self, recorded: Time, seen_ms: u64) -> Time {
+        let silent_ms = self.silent_ms(seen_ms);
+        recorded.min(Time(self.time.0.saturating_sub(silent_ms)))
+    }
+
     /// Milliseconds of observed time since `seen_ms`, counted from the start of the leader's term
     /// at the earliest.
     pub(crate) fn silent_ms(&self, seen_ms: u64) -> u64 {
@@ -205,6 +212,8 @@ pub(crate) struct ClientIdentityRecord {
     pub issued: IssuedIdentity,
     /// When its last credential expires.
     pub expires_max: Time,
+    /// The same moment in steady time.
+    pub expires_steady: Time,
 }
 
 impl Stored for ClientIdentityRecord {
@@ -380,8 +389,9 @@ mod tests {
                 valid_from: 4,
             },
             expires_max: Time(5),
+            expires_steady: Time(6),
         };
-        check(&identity, expect!["0101610100010200030405"]);
+        check(&identity, expect!["010161010001020003040506"]);
         let space = SpaceRecord {
             report: SpaceReport {
                 level: SpaceLevel::Critical,

@@ -54,8 +54,41 @@ pub(crate) const CLIENT_IDENTITIES: Table = Table(31);
 /// One [`crate::record::SettingsRecord`] under the empty key, once a setting was changed.
 pub(crate) const SETTINGS: Table = Table(32);
 
+/// Shard with damaged files → [`crate::data::DamageRecord`].
+pub(crate) const DAMAGE: Table = Table(36);
+/// One [`crate::data::DataRecord`] under the empty key.
+pub(crate) const DATA: Table = Table(37);
+
+/// Process → [`crate::inventory::HostRecord`].
+pub(crate) const HOSTS: Table = Table(40);
+/// Disk → [`crate::inventory::DeviceRecord`].
+pub(crate) const DEVICES: Table = Table(41);
+/// One [`crate::activity::ActivityRecord`] under the empty key.
+pub(crate) const ACTIVITY: Table = Table(42);
+/// Number of an event → [`crate::events::LoggedEvent`].
+pub(crate) const EVENTS: Table = Table(43);
+/// Process, disk or health code → [`crate::events::NotedCondition`].
+pub(crate) const NOTED: Table = Table(44);
+
+/// Process → [`crate::replicas::ReplicasRecord`].
+pub(crate) const REPLICAS: Table = Table(56);
+/// Group between two leaders → [`crate::replicas::HandoverRecord`].
+pub(crate) const HANDOVERS: Table = Table(57);
+
+/// Process → the location that has its name.
+pub(crate) const PROCESS_LOCATIONS: Table = Table(50);
+/// Disk → the location that has its name, and its mark.
+pub(crate) const DISK_LOCATIONS: Table = Table(51);
+/// One list of [`crate::NameContender`]s under the empty key.
+pub(crate) const CONTENDERS: Table = Table(52);
+/// Disk under review → [`eggs_proto::location::DiskReview`].
+pub(crate) const REVIEWS: Table = Table(53);
+
+/// One record of the processes that recoveries have left out, under the empty key.
+pub(crate) const RECOVERY: Table = Table(60);
+
 /// The tables of the registry.
-pub const TABLES: [TableSpec; 17] = [
+pub const TABLES: [TableSpec; 31] = [
     TableSpec {
         table: CLUSTER,
         name: "registry_cluster",
@@ -123,6 +156,62 @@ pub const TABLES: [TableSpec; 17] = [
     TableSpec {
         table: SETTINGS,
         name: "registry_settings",
+    },
+    TableSpec {
+        table: DAMAGE,
+        name: "registry_damage",
+    },
+    TableSpec {
+        table: DATA,
+        name: "registry_data",
+    },
+    TableSpec {
+        table: HOSTS,
+        name: "registry_hosts",
+    },
+    TableSpec {
+        table: DEVICES,
+        name: "registry_devices",
+    },
+    TableSpec {
+        table: ACTIVITY,
+        name: "registry_activity",
+    },
+    TableSpec {
+        table: EVENTS,
+        name: "registry_events",
+    },
+    TableSpec {
+        table: NOTED,
+        name: "registry_noted",
+    },
+    TableSpec {
+        table: REPLICAS,
+        name: "registry_replicas",
+    },
+    TableSpec {
+        table: HANDOVERS,
+        name: "registry_handovers",
+    },
+    TableSpec {
+        table: PROCESS_LOCATIONS,
+        name: "registry_process_locations",
+    },
+    TableSpec {
+        table: DISK_LOCATIONS,
+        name: "registry_disk_locations",
+    },
+    TableSpec {
+        table: CONTENDERS,
+        name: "registry_contenders",
+    },
+    TableSpec {
+        table: REVIEWS,
+        name: "registry_reviews",
+    },
+    TableSpec {
+        table: RECOVERY,
+        name: "registry_recovery",
     },
 ];
 
@@ -258,7 +347,7 @@ pub(crate) fn list<K: TableKey, V: Stored>(
     failed.map_or(Ok(entries), Err)
 }
 
-fn read_entry<K: TableKey, V: Stored>(
+pub(crate) fn read_entry<K: TableKey, V: Stored>(
     table: Table,
     key: &[u8],
     value: &[u8],

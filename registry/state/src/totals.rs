@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::{ClusterMap, FailureDomainId, ServiceState, StorageClass};
+use eggs_proto::{ClusterMap, FailureDomainId, PAGE_BYTES, ServiceState, StorageClass};
 
 /// Sums over the block services of one class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct ClassTotals {
     pub services: usize,
     /// Failure domains with a disk that takes writes.
     pub domains_writable: usize,
-    /// Failure domains with a disk that takes writes and has space.
+    /// Failure domains with a disk that takes writes and has room for the smallest block.
     pub domains_with_space: usize,
 }
 
@@ -56,7 +56,8 @@ impl ClusterTotals {
                     .writable_capacity_bytes
                     .saturating_add(info.capacity_bytes);
                 class.available_bytes = class.available_bytes.saturating_add(info.available_bytes);
-                *writable.entry((info.class, info.domain)).or_default() |= info.available_bytes > 0;
+                *writable.entry((info.class, info.domain)).or_default() |=
+                    info.has_room_for(PAGE_BYTES as u64);
             }
         }
         for ((class, _), has_space) in writable {

@@ -1,6 +1,6 @@
 //! The state while one command changes it.
 
-use eggs_machine::{Fault, Store};
+use eggs_machine::{ApplyContext, Fault, Store};
 use eggs_proto::{Epoch, Refusal, Time};
 
 use crate::record::ClusterRecord;
@@ -38,17 +38,21 @@ enum MapChange {
 pub(crate) struct Transaction<'a> {
     pub store: &'a mut dyn Store,
     pub cluster: ClusterRecord,
+    /// The date. It can step back.
     pub now: Time,
+    /// Steady time, for waiting.
+    pub steady: Time,
     news: MapChange,
 }
 
 impl<'a> Transaction<'a> {
-    pub(crate) fn begin(store: &'a mut dyn Store, now: Time) -> Result<Self, Fault> {
+    pub(crate) fn begin(store: &'a mut dyn Store, clocks: ApplyContext) -> Result<Self, Fault> {
         let cluster = tables::get(store, tables::CLUSTER, ())?.unwrap_or_default();
         Ok(Self {
             store,
             cluster,
-            now,
+            now: clocks.now,
+            steady: clocks.steady,
             news: MapChange::None,
         })
     }

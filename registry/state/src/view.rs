@@ -1,7 +1,9 @@
 //! Reads from the registry's state.
 
 use eggs_machine::{Fault, StoreRead};
+use eggs_proto::clock::ClockSkew;
 use eggs_proto::meta::GroupMembers;
+use eggs_proto::recovery::LostProcess;
 use eggs_proto::registry::{DiskCondition, DiskPace, SchemeInUse, ServiceReport, SpaceReport};
 use eggs_proto::upgrade::{ProcessVersion, ProgramVersion, UpgradeStatus};
 use eggs_proto::{
@@ -43,10 +45,26 @@ pub struct ClusterView {
     pub short: Vec<(NodeId, SpaceReport)>,
     /// Processes that lost their data directories, each with its successor.
     pub lost: Vec<(NodeId, NodeId)>,
+    /// Processes that a recovery has left out and that are not replaced yet.
+    pub left_out: Vec<LostProcess>,
     /// Failure domains that the erasure schemes in use need.
     pub demands: ClassNeeds,
+    /// Processes with a wrong clock. They are not part of the state: the server adds them.
+    pub skewed: Vec<(NodeId, ClockSkew)>,
     /// Processes that serve metrics, each with the address.
     pub metrics: Vec<(NodeId, String)>,
+    /// Damaged files, the scrub, and refused writes.
+    pub data: crate::DataView,
+    /// Replicas that need attention, and groups between two leaders.
+    pub replicas: crate::ReplicaFacts,
+    /// Processes and disks that claim a name which another location has.
+    pub contenders: Vec<crate::NameContender>,
+    /// Disks whose extents the collectors have to review.
+    pub reviews: Vec<eggs_proto::location::DiskReview>,
+    /// When the last complete backup of the metadata was taken.
+    pub last_backup: Option<Time>,
+    /// Milliseconds since then. Without a backup, for how long the cluster has run.
+    pub backup_age_ms: u64,
 }
 
 impl ClusterView {
@@ -57,24 +75,35 @@ impl ClusterView {
         view.map.epoch = cluster.epoch;
         view.map.time = cluster.time;
         for (node, record) in tables::list::<NodeId, NodeRecord>(store, NODES)? {
-            view.map.nodes.push(record.info(node));
+            let mut info = record.info(node);
+            info.last_seen = cluster.last_seen(info.last_seen, record.seen_ms);
+            view.map.nodes.push(info);
             view.nodes.push(NodeCondition {
                 silent_ms: cluster.silent_ms(record.seen_ms),
                 down: cluster.is_stale(record.seen_ms),
             });
         }
         for (service, record) in services::list(store)? {
-            view.map.services.push(record.info(service));
+            let mut info = record.info(service);
+            info.last_seen = cluster.last_seen(info.last_seen, record.seen_ms);
+            view.map.services.push(info);
             view.services.push(record.condition);
         }
         view.map.groups = read_groups(store)?;
+        view.contenders = crate::ops::contenders(store, &cluster)?;
+        view.reviews = crate::reviews(store)?;
+        view.replicas = crate::ReplicaFacts::read(store, cluster.observed_ms)?;
         let quotas = tables::list::<InodeId, QuotaRecord>(store, QUOTAS)?.into_iter();
         view.map.quotas = quotas
             .map(|(dir, QuotaRecord { limits })| Quota { dir, limits })
             .collect();
         let level: Option<LevelRecord> = tables::get(store, LEVEL, ())?;
         view.map.level = level.unwrap_or_default().level;
+        view.last_backup = crate::settings(store)?.last_backup;
+        let backup_age_ms = view.last_backup.map(|last| view.map.time.ms_since(last));
+        view.backup_age_ms = backup_age_ms.unwrap_or(cluster.observed_ms);
         view.demands = schemes::demands(store)?;
+        view.left_out = crate::lost_processes(store)?;
         let short = tables::list::<NodeId, SpaceRecord>(store, SPACE)?;
         view.short = short
             .into_iter()
@@ -91,6 +120,7 @@ impl ClusterView {
                 view.lost.push((node, successor.node));
             }
         }
+        view.data = crate::DataView::read(store, &view.map)?;
         Ok(view)
     }
 
@@ -166,7 +196,7 @@ pub fn upgrade_status(store: &dyn StoreRead) -> Result<UpgradeStatus, Fault> {
     })
 }
 
-/// Epoch and log time, without reading the whole state.
+/// Epoch and date, without reading the whole state.
 pub fn map_version(store: &dyn StoreRead) -> Result<(Epoch, Time), Fault> {
     let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
     Ok((cluster.epoch, cluster.time))

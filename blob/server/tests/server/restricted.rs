@@ -58,6 +58,15 @@ async fn a_guessed_block_id_gives_nothing() {
             limit,
         },
         BlockRequest::Damaged { service },
+        BlockRequest::Describe {
+            service,
+            blocks: Vec::new(),
+        },
+        BlockRequest::StoreForwards {
+            service,
+            forwards: Vec::new(),
+        },
+        BlockRequest::ReadForwards { service, from: 0 },
         BlockRequest::Locate {
             service,
             blocks: Vec::new(),

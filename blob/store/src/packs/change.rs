@@ -28,6 +28,10 @@ impl Disk {
     /// Puts small blocks into packs from now on, if the file system can punch holes. Programs that
     /// do not know packs then refuse the disk. Only the first call of a process does anything.
     pub fn allow_packs(&self) {
+        // The label must not end up on another disk.
+        if self.packing.get().is_some() || self.refuse_if_missing().is_err() {
+            return;
+        }
         self.packing.get_or_init(|| {
             self.prepare_packs().unwrap_or_else(|error| {
                 tracing::warn!(%error, "each small block gets a file of its own until the next start");

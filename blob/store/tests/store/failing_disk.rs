@@ -19,7 +19,7 @@ const GOOD_PAGES: u32 = 4;
 fn is_io_error<T: std::fmt::Debug>(result: Result<T, StoreError>) -> bool {
     let code = match result.unwrap_err() {
         StoreError::Io { source, .. } => source.raw_os_error(),
-        StoreError::Refused(_) | StoreError::Fenced => None,
+        StoreError::Refused(_) | StoreError::Fenced | StoreError::Missing => None,
     };
     code == Some(rustix::io::Errno::IO.raw_os_error())
 }

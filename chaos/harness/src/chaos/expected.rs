@@ -9,10 +9,21 @@ struct ExpectedError {
 
 /// Nemeses that make processes stop.
 const STOPPING: &[&str] = &[
-    "roll", "fsync", "full", "filled", "replace", "members", "lost", "all",
+    "restore", "roll", "fsync", "full", "filled", "replace", "members", "lost", "reset",
+    "survivor", "all",
 ];
 
 const EXPECTED: &[ExpectedError] = &[
+    ExpectedError {
+        nemeses: &["reset"],
+        text: "was reset to an older copy",
+        why: "a process that a peer recognizes as reset ends, and is rebuilt at its next start",
+    },
+    ExpectedError {
+        nemeses: &["copies"],
+        text: "a disk is missing",
+        why: "an operator has to mount the disk again",
+    },
     ExpectedError {
         nemeses: STOPPING,
         text: ": openraft::",
@@ -32,6 +43,16 @@ const EXPECTED: &[ExpectedError] = &[
         nemeses: &["fsync", "full", "all"],
         text: ": fault error=",
         why: "a metadata process says what it ends of",
+    },
+    ExpectedError {
+        nemeses: &["survivor"],
+        text: "the cluster was recovered without",
+        why: "a lost process that returns says why it ends",
+    },
+    ExpectedError {
+        nemeses: &["survivor"],
+        text: "replicas of this process must stop",
+        why: "a lost process that returns stops its replicas",
     },
 ];
 

@@ -5,6 +5,7 @@ mod expected;
 mod latencies;
 mod logs;
 mod run;
+mod survey;
 mod worker_pool;
 
 use std::collections::BTreeMap;

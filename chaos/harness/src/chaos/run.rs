@@ -90,10 +90,25 @@ pub async fn run_chaos(
     say("all is healed; waiting for the last answers");
     recorder.note("all is healed");
     drop(context);
+    if workers.restarts() > 0 {
+        let client = cluster.client_reading(registry, plan.read_from).await?;
+        worker.client = client.with_timeout(OPERATION);
+    }
     workers.end().await?;
-    problems.extend(after::healthy(&cluster).await);
+    let destroys_files = plan.nemesis == "ruin";
+    if !destroys_files {
+        problems.extend(after::healthy(&cluster).await);
+    }
     say("reading everything again");
     workload.finish(&mut worker).await;
+    match super::survey::survey(&worker.client).await {
+        Ok(survey) => {
+            let lost = survey.unreadable.first().filter(|_| !destroys_files);
+            problems.extend(lost.map(|first| format!("files are lost, such as {first}")));
+            recorder.survey(survey);
+        }
+        Err(error) => problems.push(format!("the survey of all files failed: {error:#}")),
+    }
     recorder.note("everything was read again");
     recorder.flush()?;
     say("checking the file system");
@@ -181,9 +196,20 @@ impl WorkerSetup<'_> {
                 Ok(worker(&plan, number, client, &recorder))
             };
             let workload = workload.clone();
-            let work = |mut worker: WorkloadWorker, stop: StopFlag| async move {
+            let (cluster, gate, read_from) =
+                (self.cluster.clone(), workers.gate(), self.plan.read_from);
+            let work = move |mut worker: WorkloadWorker, stop: StopFlag| async move {
+                let mut known = 0;
                 while !stop.is_asked() {
+                    let busy = gate.lock.read().await;
+                    let restarts = gate.restarts.load(Ordering::Relaxed);
+                    if restarts > known
+                        && let Ok(client) = cluster.client_reading(registry, read_from).await
+                    {
+                        (worker.client, known) = (client.with_timeout(OPERATION), restarts);
+                    }
                     workload.step(&mut worker).await;
+                    drop(busy);
                     let pause = worker.random.between(0, PAUSE_MS);
                     tokio::time::sleep(Duration::from_millis(pause)).await;
                 }

@@ -6,18 +6,28 @@
 
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{RwLock, RwLockWriteGuard, oneshot};
 
 /// Threads of workers. Index: number of the worker.
 pub struct WorkerPool {
     stop: Arc<AtomicBool>,
+    gate: Arc<WorkerGate>,
     threads: Vec<(Handle, JoinHandle<()>)>,
+}
+
+/// Lets the nemesis wait until no operation is in progress, and found the cluster anew.
+#[derive(Debug, Default)]
+pub(super) struct WorkerGate {
+    /// Each operation holds it for reading.
+    pub lock: RwLock<()>,
+    /// Workers connect anew when it grows.
+    pub restarts: AtomicU64,
 }
 
 /// Tells workers to stop.
@@ -34,6 +44,7 @@ impl WorkerPool {
     pub(super) fn new() -> Self {
         Self {
             stop: Arc::new(AtomicBool::new(false)),
+            gate: Arc::default(),
             threads: Vec::new(),
         }
     }
@@ -78,6 +89,23 @@ impl WorkerPool {
         self.threads.len()
     }
 
+    pub(super) fn gate(&self) -> Arc<WorkerGate> {
+        self.gate.clone()
+    }
+
+    /// Waits until all workers are between two operations. When the guard is dropped, they go on
+    /// with new clients.
+    pub async fn rest_for_restart(&self) -> RwLockWriteGuard<'_, ()> {
+        let rest = self.gate.lock.write().await;
+        self.gate.restarts.fetch_add(1, Ordering::Relaxed);
+        rest
+    }
+
+    /// How often the workers have rested.
+    pub fn restarts(&self) -> u64 {
+        self.gate.restarts.load(Ordering::Relaxed)
+    }
+
     /// Pauses a worker for `time`. Returns at once.
     pub fn pause(&self, number: usize, time: Duration) {
         if let Some((handle, _)) = self.threads.get(number) {
@@ -109,8 +137,6 @@ impl Drop for WorkerPool {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::AtomicU64;
-
     use super::*;
 
     #[tokio::test]

@@ -21,6 +21,7 @@ pub fn judge(history: &History) -> HistoryVerdict {
         }
         parts.add(at, call);
     }
+    verdict.findings.extend(silent_loss(history));
     parts.add_listings(history, &mut verdict);
     let context = JudgeContext { history };
     for (key, events) in &parts.registers {
@@ -55,6 +56,18 @@ pub fn judge(history: &History) -> HistoryVerdict {
         );
     }
     verdict
+}
+
+/// If any acknowledged file is unreadable at the end of a run, health was not `ok`.
+fn silent_loss(history: &History) -> Option<CheckFinding> {
+    let survey = history.survey.as_ref().filter(|it| it.is_health_ok)?;
+    let first = survey.unreadable.first()?;
+    let count = survey.unreadable.len();
+    Some(CheckFinding {
+        about: "health".into(),
+        what: format!("health is ok, but {count} files are unreadable, such as {first}"),
+        calls: Vec::new(),
+    })
 }
 
 /// An event and the position of its call.

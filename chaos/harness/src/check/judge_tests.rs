@@ -27,6 +27,7 @@ fn history(calls: Vec<(u64, u64, ClientOperation, CallAnswer)>) -> History {
         calls: calls.collect(),
         faults: Vec::new(),
         notes: Vec::new(),
+        survey: None,
     }
 }
 
@@ -285,4 +286,21 @@ fn reads_without_an_answer_tell_nothing() {
         (5, 6, READ, value(1)),
     ];
     assert_eq!(outcome(calls), HistoryOutcome::Sound);
+}
+
+#[test]
+fn health_must_not_be_ok_while_a_file_is_unreadable() {
+    let outcome = |unreadable: &[&str], is_health_ok| {
+        let survey = crate::history::FileSurvey {
+            unreadable: unreadable.iter().map(ToString::to_string).collect(),
+            is_health_ok,
+            findings: Vec::new(),
+        };
+        let mut history = history(Vec::new());
+        history.survey = Some(survey);
+        judge(&history).outcome()
+    };
+    assert_eq!(outcome(&[], true), HistoryOutcome::Sound);
+    assert_eq!(outcome(&["/a"], false), HistoryOutcome::Sound);
+    assert_eq!(outcome(&["/a"], true), HistoryOutcome::Violated);
 }

@@ -32,6 +32,17 @@ pub enum FaultPhase {
     End,
 }
 
+/// What a read of all files found at the end of a run, and the health after that.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileSurvey {
+    /// The path and the error of each file that could not be read.
+    pub unreadable: Vec<String>,
+    /// Whether health was `ok`.
+    pub is_health_ok: bool,
+    /// The codes of its findings.
+    pub findings: Vec<String>,
+}
+
 /// One line of the file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "line", rename_all = "kebab-case")]
@@ -76,6 +87,8 @@ pub enum HistoryLine {
         /// The remark.
         text: String,
     },
+    /// The survey at the end of the run.
+    Survey(FileSurvey),
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ mod reader;
 mod recorder;
 
 pub use answer::{CallAnswer, RefusalKind};
-pub use line::{FORMAT, FaultPhase, HistoryHeader, HistoryLine};
+pub use line::{FORMAT, FaultPhase, FileSurvey, HistoryHeader, HistoryLine};
 pub use operation::ClientOperation;
 pub use reader::{History, RecordedCall, RecordedFault};
 pub use recorder::{CallCounts, HistoryRecorder, PendingCall};

@@ -5,7 +5,9 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-use super::{CallAnswer, ClientOperation, FORMAT, FaultPhase, HistoryHeader, HistoryLine};
+use super::{
+    CallAnswer, ClientOperation, FORMAT, FaultPhase, FileSurvey, HistoryHeader, HistoryLine,
+};
 
 /// A call with its answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +48,8 @@ pub struct History {
     pub faults: Vec<RecordedFault>,
     /// Remarks with their times.
     pub notes: Vec<(u64, String)>,
+    /// The survey at the end. `None` if the run ended before it.
+    pub survey: Option<FileSurvey>,
 }
 
 impl History {
@@ -72,7 +76,7 @@ impl History {
         }
         let mut calls: BTreeMap<u64, RecordedCall> = BTreeMap::new();
         let mut faults: BTreeMap<u64, RecordedFault> = BTreeMap::new();
-        let mut notes = Vec::new();
+        let (mut notes, mut survey) = (Vec::new(), None);
         for (index, line) in lines {
             let number = index + 1;
             let line = serde_json::from_str(line).with_context(|| format!("line {number}"))?;
@@ -127,6 +131,7 @@ impl History {
                     fault.end = Some(at);
                 }
                 HistoryLine::Note { at, text } => notes.push((at, text)),
+                HistoryLine::Survey(found) => survey = Some(found),
             }
         }
         let mut calls: Vec<RecordedCall> = calls.into_values().collect();
@@ -138,6 +143,7 @@ impl History {
             calls,
             faults,
             notes,
+            survey,
         })
     }
 }

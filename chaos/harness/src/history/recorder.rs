@@ -126,6 +126,11 @@ impl HistoryRecorder {
         });
     }
 
+    /// Records the survey at the end of the run.
+    pub fn survey(&self, survey: super::FileSurvey) {
+        self.write(&HistoryLine::Survey(survey));
+    }
+
     /// Numbers of finished calls.
     pub fn counts(&self) -> &CallCounts {
         &self.counts

@@ -20,6 +20,8 @@ pub struct ProcessFaults {
     pub write_errno: i64,
     /// Additional microseconds for each write and fsync.
     pub delay_us: i64,
+    /// Nanoseconds added to the clock for steady time. Deadlines pass and old versions age.
+    pub steady_ns: i64,
 }
 
 impl ProcessFaults {
@@ -29,6 +31,7 @@ impl ProcessFaults {
             self.sync_errno,
             self.write_errno,
             self.delay_us,
+            self.steady_ns,
         ];
         fields
             .iter()
@@ -37,7 +40,7 @@ impl ProcessFaults {
     }
 
     /// Writes the faults in place into the file that the process has mapped.
-    pub(super) fn write(self, path: &Path) -> Result<()> {
+    pub(crate) fn write(self, path: &Path) -> Result<()> {
         let mut open = fs::OpenOptions::new();
         let file = open.write(true).create(true).truncate(false).open(path);
         let file = file.with_context(|| format!("open {}", path.display()))?;
@@ -47,7 +50,7 @@ impl ProcessFaults {
 }
 
 /// Compiles the library into a directory.
-pub(super) fn compile(dir: &Path) -> Result<PathBuf> {
+pub(crate) fn compile(dir: &Path) -> Result<PathBuf> {
     let (source, library) = (dir.join("faults.c"), dir.join("faults.so"));
     fs::write(&source, SOURCE).context("write the source of the fault library")?;
     // clang is present: the build of EggsFS needs it.

@@ -18,4 +18,5 @@ mod server;
 
 pub use exec::{exec_as_server, role};
 pub use faults::ProcessFaults;
+pub(crate) use faults::compile as compile_faults;
 pub use server::{Interposer, InterposerOptions, PowerCuts, ProgramReplacement, ServerNetwork};

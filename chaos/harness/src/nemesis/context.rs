@@ -86,6 +86,13 @@ impl NemesisContext {
         }
     }
 
+    /// Tells the supervisor to `kill` or `start` a process.
+    pub(super) async fn order(&self, verb: &'static str, name: &str) -> Result<()> {
+        let (cluster, name) = (self.cluster.clone(), name.to_owned());
+        let done = tokio::task::spawn_blocking(move || cluster.eggsrun(&[verb, &name])?.ok());
+        done.await.context("wait for eggsrun")?.map(drop)
+    }
+
     /// Waits until a process has a new pid, or has left the cluster. Another fault may replace it
     /// meanwhile.
     pub(super) async fn comes_back(&self, name: &str, before: Option<Pid>) -> Result<()> {

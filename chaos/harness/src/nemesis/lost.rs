@@ -101,7 +101,7 @@ fn is_busy(context: &NemesisContext, node: Option<NodeId>) -> bool {
 }
 
 /// The current node id of the process in a place.
-async fn acting(context: &NemesisContext, name: &str) -> Result<Option<NodeId>> {
+pub(super) async fn acting(context: &NemesisContext, name: &str) -> Result<Option<NodeId>> {
     let place: NodeId = name.parse().context("the name of a process")?;
     let map = context.client.with_timeout(BOUND).refresh_map().await;
     let map = map.context("ask the registry for the map")?;
@@ -109,7 +109,11 @@ async fn acting(context: &NemesisContext, name: &str) -> Result<Option<NodeId>> 
     Ok(nodes.filter(|node| node.place() == place).max())
 }
 
-async fn is_rebuilt(context: &NemesisContext, name: &str, before: Option<NodeId>) -> Result<()> {
+pub(super) async fn is_rebuilt(
+    context: &NemesisContext,
+    name: &str,
+    before: Option<NodeId>,
+) -> Result<()> {
     let begin = Instant::now();
     loop {
         let now = acting(context, name).await?;

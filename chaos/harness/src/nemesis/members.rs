@@ -118,7 +118,7 @@ async fn hand_over(context: &NemesisContext, random: &mut Random) -> Result<()> 
 }
 
 /// Runs a command, and records it as a fault.
-async fn typed(
+pub(super) async fn typed(
     context: &NemesisContext,
     what: &str,
     command: impl FnOnce(&TestCluster) -> Result<()> + Send + 'static,

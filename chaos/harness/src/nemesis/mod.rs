@@ -3,8 +3,10 @@
 //! **Invariant:** a nemesis undoes all its faults before it ends, except flipped bits on disks.
 //! After Ctrl-C, the end of the cluster removes the rest.
 
+mod behind;
 mod clients;
 mod context;
+mod copies;
 mod cut;
 mod domains;
 mod drain;
@@ -16,8 +18,12 @@ mod members;
 mod packets;
 mod pause;
 mod power;
+mod reset;
+mod restore;
 mod roll;
 mod rot;
+mod ruin;
+mod survivor;
 mod system;
 
 use std::time::Duration;
@@ -25,6 +31,7 @@ use std::time::Duration;
 use anyhow::Result;
 use tokio::time::Instant;
 
+pub use behind::outrun_log;
 pub use context::NemesisContext;
 
 /// Kinds of faults.
@@ -50,7 +57,13 @@ enum NemesisKind {
     Clients,
     Power,
     Lost,
+    Behind,
+    Reset,
     Packets,
+    Restore,
+    Ruin,
+    Copies,
+    Survivor,
 }
 
 /// Faults that can happen together. `Domains` is not among them: with bit rot it would exceed the
@@ -76,7 +89,7 @@ const ALL: [NemesisKind; 17] = [
 ];
 
 /// Names for `--nemesis`, with descriptions.
-pub const NEMESES: [(&str, &str); 23] = [
+pub const NEMESES: [(&str, &str); 29] = [
     ("none", "nothing is broken"),
     ("kill", "processes are killed, alone and several at once"),
     ("pause", "processes are stopped and go on later"),
@@ -94,7 +107,10 @@ pub const NEMESES: [(&str, &str); 23] = [
         "nothing passes between some processes and others, both ways or one",
     ),
     ("flaky", "connections get slow or break"),
-    ("clock", "clocks of processes jump, by a second up to a day"),
+    (
+        "clock",
+        "the clock of one process or of all jumps, by up to a month",
+    ),
     ("full", "no write of a process finds space"),
     ("slow", "writes and fsyncs of a process take longer"),
     ("fsync", "fsyncs of a process fail"),
@@ -132,12 +148,36 @@ pub const NEMESES: [(&str, &str); 23] = [
         "a metadata process loses its directory or finds it damaged, and is rebuilt by itself",
     ),
     (
+        "copies",
+        "processes are cloned; disks are swapped, reset to snapshots and unmounted",
+    ),
+    (
+        "survivor",
+        "two of three replicas of all groups are lost, recovered from, refused and replaced",
+    ),
+    (
+        "restore",
+        "all content moves after a backup; then the metadata is lost and restored",
+    ),
+    (
+        "behind",
+        "a metadata process misses more than the log keeps, and returns to a busy shard",
+    ),
+    (
+        "reset",
+        "a metadata process is reset to a snapshot, and meets only a stale peer",
+    ),
+    (
         "packets",
         "packets between processes get lost or arrive twice; needs root",
     ),
     (
+        "ruin",
+        "files lose all their blocks, and health must say so",
+    ),
+    (
         "all",
-        "all but domains, drain, filled and packets, two at a time",
+        "all but behind, reset, restore, ruin, copies, domains, drain, filled, survivor and packets, two at a time",
     ),
 ];
 
@@ -173,7 +213,13 @@ impl Nemesis {
             "clients" => (vec![NemesisKind::Clients], 1),
             "power" => (vec![NemesisKind::Power], 1),
             "lost" => (vec![NemesisKind::Lost], 1),
+            "copies" => (vec![NemesisKind::Copies], 1),
+            "survivor" => (vec![NemesisKind::Survivor], 1),
+            "restore" => (vec![NemesisKind::Restore], 1),
+            "behind" => (vec![NemesisKind::Behind], 1),
+            "reset" => (vec![NemesisKind::Reset], 1),
             "packets" => (vec![NemesisKind::Packets], 1),
+            "ruin" => (vec![NemesisKind::Ruin], 1),
             "all" => (ALL.to_vec(), 2),
             _unknown => return None,
         };
@@ -221,6 +267,12 @@ impl Nemesis {
                 NemesisKind::Clients => clients::run(context, &mut random).await?,
                 NemesisKind::Power => power::run(context, &mut random).await?,
                 NemesisKind::Lost => lost::run(context, &mut random).await?,
+                NemesisKind::Copies => copies::run(context, &mut random).await?,
+                NemesisKind::Ruin => ruin::run(context, &mut random).await?,
+                NemesisKind::Survivor => survivor::run(context, &mut random).await?,
+                NemesisKind::Restore => restore::run(context, &mut random).await?,
+                NemesisKind::Behind => behind::run(context, &mut random).await?,
+                NemesisKind::Reset => reset::run(context, &mut random).await?,
                 NemesisKind::Packets => packets::run(context, &mut random).await?,
             }
         }

@@ -13,21 +13,42 @@ const SECOND_NS: i64 = 1_000_000_000;
 pub(super) const ENOSPC: i64 = 28;
 const EIO: i64 = 5;
 
-/// Changes the clock of a process, perhaps several times, and restores it.
+/// Changes the clock of one process or of all, perhaps several times, and restores it.
 pub(super) async fn clock(context: &NemesisContext, random: &mut Random) -> Result<()> {
-    const JUMPS_S: [i64; 8] = [1, -1, 5, -5, 60, -60, 3600, -86_400];
-    let Some(victim) = context.any_process(random)? else {
+    const DAY_S: i64 = 86_400;
+    const JUMPS_S: [i64; 8] = [
+        5,
+        -5,
+        60,
+        -3600,
+        2 * DAY_S,
+        -2 * DAY_S,
+        30 * DAY_S,
+        -30 * DAY_S,
+    ];
+    let (Some(interposer), Some(one)) = (&context.interposer, context.any_process(random)?) else {
         return Ok(());
     };
-    for _ in 0..=random.below(3) {
-        let jump = *random.pick(&JUMPS_S).unwrap_or(&1);
-        let what = format!("the clock of {victim} is {jump} s off");
-        let clock_ns = jump * SECOND_NS;
+    let (victims, whose) = match random.below(3) {
+        0 => (context.processes(&[""])?, "all processes".to_owned()),
+        _ => (vec![one.clone()], one),
+    };
+    let set_clocks = |clock_ns| {
         let faults = ProcessFaults {
             clock_ns,
             ..ProcessFaults::default()
         };
-        set_faults(context, &victim, &what, faults, random.between(300, 3000)).await?;
+        let set = |victim: &String| interposer.set_faults(victim, faults);
+        victims.iter().try_for_each(set)
+    };
+    for _ in 0..=random.below(3) {
+        let jump = *random.pick(&JUMPS_S).unwrap_or(&1);
+        let what = format!("the clock of {whose} is {jump} s off");
+        let fault = context.recorder.fault(&what);
+        set_clocks(jump * SECOND_NS)?;
+        tokio::time::sleep(Duration::from_millis(random.between(300, 4000))).await;
+        set_clocks(0)?;
+        context.recorder.healed(fault, &what);
     }
     Ok(())
 }

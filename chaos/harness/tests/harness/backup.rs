@@ -2,6 +2,7 @@
 //! restored; blocks stay where they are. Every file of the backup is there with its content, and
 //! nothing of a change across directories by halves.
 
+mod moved_content;
 mod tokens;
 
 use std::collections::BTreeMap;
@@ -12,7 +13,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use eggs_harness::{
-    ClusterOptions, ProgramOutput, SeededContent, TestCluster, eventually, meta, until,
+    ClusterOptions, ProgramOutput, SeededContent, TestCluster, eventually, lose_all_metadata, meta,
+    until,
 };
 use serde_json::Value;
 
@@ -109,19 +111,6 @@ fn backup(cluster: &TestCluster, dir: &str) -> Result<Value> {
     let report = json(meta(cluster, &["backup", dir, "--json"])?)?;
     println!("backup: {report}");
     Ok(report)
-}
-
-fn lose_all_metadata(cluster: &TestCluster) -> Result<()> {
-    cluster.eggsrun(&["stop"])?.ok()?;
-    for entry in fs::read_dir(cluster.dir().join("data")).context("list the data")? {
-        let entry = entry.context("list the data")?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if !name.starts_with("blocks") && !name.starts_with("spool") {
-            println!("{name} is lost");
-            fs::remove_dir_all(entry.path()).context("lose a directory")?;
-        }
-    }
-    Ok(())
 }
 
 fn pieces(dir: &Path) -> Result<Vec<PathBuf>> {

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use eggs_client::ReadFrom;
-use eggs_harness::check::HistoryOutcome;
+use eggs_harness::check::{HistoryOutcome, judge};
+use eggs_harness::history::History;
 use eggs_harness::interpose::{Interposer, InterposerOptions, ProcessFaults};
 use eggs_harness::{ChaosPlan, ChaosReport, ClusterOptions, TestCluster, program_dir, run_chaos};
 
@@ -35,6 +36,16 @@ fn suffers(
     read_from: ReadFrom,
     beside: Beside,
 ) -> Result<ChaosReport> {
+    Ok(suffers_with_history(workload, nemesis, seconds, read_from, beside)?.0)
+}
+
+fn suffers_with_history(
+    workload: &str,
+    nemesis: &str,
+    seconds: u64,
+    read_from: ReadFrom,
+    beside: Beside,
+) -> Result<(ChaosReport, History)> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -71,7 +82,8 @@ fn suffers(
         }
         println!("history and report: {}", kept.display());
     }
-    Ok(report)
+    let history = History::read(&report.history)?;
+    Ok((report, history))
 }
 
 #[test]
@@ -138,6 +150,16 @@ fn files_are_restored_while_disks_are_drained_and_rebuilt() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn all_files_come_back_from_a_backup_after_their_content_has_moved() -> Result<()> {
+    let report = suffers("files", "restore", 4, ReadFrom::Leader, |_| Ok(()))?;
+    ensure!(
+        report.outcome == HistoryOutcome::Sound && report.faults > 0,
+        "{report:#?}"
+    );
+    Ok(())
+}
+
 /// Each server in a network namespace of its own: packets get lost, arrive twice, and pass in one
 /// direction only.
 #[test]
@@ -168,6 +190,28 @@ fn clients_see_one_order_of_events_while_packets_get_lost_and_doubled() -> Resul
     });
     println!("{} faults met packets", met.clone().count());
     ensure!(met.count() > 1, "no packet was lost or doubled: {report:#}");
+    Ok(())
+}
+
+/// The checker's rule makes the run unsound if health stays `ok`.
+#[test]
+fn health_reports_files_that_are_destroyed() -> Result<()> {
+    let (report, mut history) =
+        suffers_with_history("files", "ruin", 6, ReadFrom::Leader, |_| Ok(()))?;
+    ensure!(report.outcome == HistoryOutcome::Sound, "{report:#?}");
+    let survey = history.survey.as_mut().context("a survey")?;
+    let is_ruined = |line: &String| line.starts_with("/ruined-");
+    ensure!(
+        report.faults > 0 && survey.unreadable.len() == report.faults,
+        "{survey:?}"
+    );
+    ensure!(survey.unreadable.iter().all(is_ruined), "{survey:?}");
+    ensure!(
+        survey.findings.contains(&"FILES_UNREADABLE".into()),
+        "{survey:?}"
+    );
+    survey.is_health_ok = true;
+    ensure!(judge(&history).outcome() == HistoryOutcome::Violated);
     Ok(())
 }
 

@@ -26,32 +26,77 @@ fn a_browser_shows_the_cluster_and_what_becomes_of_it() -> Result<()> {
     shows(
         &mut browser,
         "the page shows a healthy cluster",
-        &[
-            "258 of 258",
-            "32 of 32",
-            "fd15",
-            "blocks15",
-            "cdc2",
-            "Live from",
-        ],
+        &["258 of 258", "32 of 32", "1 of 1 ok", "never", "Live from"],
     )?;
-    let cells = "document.querySelectorAll('button[data-state=ok]').length";
+    browser.evaluate("document.querySelector('#first-hosts a').click()")?;
+    let of_host = ["1 to 25 of 32", "blocks15", "cdc2", "gc0"];
+    shows(&mut browser, "the page of the host", &of_host)?;
+    browser.evaluate("document.querySelector('#host-disks input').focus()")?;
+    browser.type_keys("FD15")?;
+    shows(
+        &mut browser,
+        "the filter leaves two disks",
+        &["Disks 2
+"],
+    )?;
+    browser.evaluate("location.hash = '#/metadata'")?;
+    shows(&mut browser, "the grid of shards", &["256 ok"])?;
+    let cells = "document.querySelectorAll('#shards button').length";
     assert_eq!(browser.evaluate(cells)?, "256", "one cell for each shard");
     a_person_signs_in(&cluster, &mut browser)?;
+
+    // The load of a real client reaches the graphs and the list of clients.
+    until("the graphs show bytes and latencies", BOUND, || {
+        let written = cluster.cli(&["write", "/load", &"x".repeat(100_000)]);
+        let history = eggs_harness::get_json(cluster.http(), "/api/v1/samples");
+        let (Ok(_), Ok((_, history))) = (written, history) else {
+            return false;
+        };
+        std::thread::sleep(Duration::from_secs(1));
+        ["written_bytes", "writes", "query_p99_us", "change_p99_us"]
+            .map(|name| history["series"][name].as_array())
+            .iter()
+            .all(|values| values.is_some_and(|all| all.iter().any(|v| v.as_f64() > Some(0.0))))
+    })?;
+    browser.evaluate("location.hash = '#/clients'")?;
+    shows(&mut browser, "the list of clients", &["eggscli"])?;
+    assert!(!browser.text()?.contains("gc0"), "a collector is no client");
+
+    let victim = browser.evaluate(
+        "fetch('/api/v1/console/file?path=/load').then(answer => answer.json()) \
+         .then(file => file.current.placement.disks[0].node)",
+    )?;
+    browser.evaluate("location.hash = '#/'")?;
     // The page is not loaded again: it has to notice by itself.
-    cluster.eggsrun(&["kill", "blocks3"])?.ok()?;
+    cluster.eggsrun(&["kill", &victim])?.ok()?;
     cluster.eggsrun(&["kill", "shard1"])?.ok()?;
     shows(
         &mut browser,
         "the page shows what was lost and what to do",
-        &["Affects:", "Next:", "blocks3", "shard1", "30 of 32"],
+        &["Affects:", "Next:", "2 processes silent", "30 of 32"],
     )?;
-    cluster.eggsrun(&["start", "blocks3"])?.ok()?;
+    browser.evaluate("location.hash = '#/data'")?;
+    let at_risk = ["endangered", "/load", "Convert"];
+    shows(&mut browser, "the path of the file at risk", &at_risk)?;
+    browser.evaluate("location.hash = '#/'")?;
+    cluster.eggsrun(&["start", &victim])?.ok()?;
     cluster.eggsrun(&["start", "shard1"])?.ok()?;
     until("the page shows a healthy cluster again", BOUND, || {
         let text = browser.text().unwrap_or_default();
         text.contains("32 of 32") && !text.contains("Affects:")
     })?;
+    browser.evaluate(&format!("location.hash = '#/events?filter={victim}'"))?;
+    let story = [
+        format!("{victim} has stopped reporting"),
+        format!("2 disks of {victim} are now stale"),
+        format!("{victim} has restarted"),
+        format!("2 disks of {victim} are now active"),
+    ];
+    let story = story.each_ref().map(String::as_str);
+    shows(&mut browser, "the events of the failure", &story)?;
+    browser.evaluate("location.hash = '#/events?filter=command'")?;
+    let commands = ["set quota", "pause work", "scrub for 3600 s"];
+    shows(&mut browser, "the commands of the operator", &commands)?;
     let (code, _) = eggs_harness::get(cluster.http(), "/health/cluster")?;
     assert_eq!(code, 200);
     Ok(())
@@ -115,14 +160,14 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     is(
         browser,
         "a quota",
-        &format!("{}.includes('2 GiB, 70 files')", text_of("quota")),
+        &format!("{}.includes('2G, 70 files')", text_of("quota")),
     )?;
     assert!(cluster.cli(&["quota", "list"])?.ok()?.contains("/papers"));
     // The second change keeps the number of versions.
     for (keys, shown) in [
         ("\t\t5\t\r", "1 day, at most 5"),
         ("\t7\t\t\r", "7 days, at most 5"),
-        ("E\t1M=1+2\t\r", "1+2 up to 1 MiB"),
+        ("E\t1M=1+2\t\r", "1+2 up to 1M"),
     ] {
         browser.evaluate("document.querySelector('#policy select').focus()")?;
         browser.type_keys(keys)?;
@@ -135,7 +180,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     click(browser, "#inspector", "Close")?;
 
     // Pauses and throttles the scrub by keyboard, on a narrow screen.
-    browser.evaluate("location.hash = '#/'")?;
+    browser.evaluate("location.hash = '#/data'")?;
     browser.use_phone()?;
     let scrub =
         |part: &str| format!("document.getElementById('work-scrub').innerText.includes('{part}')");
@@ -147,7 +192,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     browser.evaluate("document.querySelector('#work-scrub button').focus()")?;
     browser.type_keys("\r\t25\r")?;
     is(browser, "a pause", &scrub("paused for"))?;
-    is(browser, "a limit", &scrub("limit 25.0 MB/s"))?;
+    is(browser, "a limit", &scrub("limit 25M/s"))?;
     is(
         browser,
         "the page fits",
@@ -156,7 +201,10 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     click(browser, "#work-scrub", "Resume")?;
     is(browser, "no pause", &scrub("Pause for an hour"))?;
 
-    browser.evaluate("document.querySelector('button.operator').click()")?;
+    browser.evaluate("location.hash = '#/disks'")?;
+    let manage = "document.querySelector('#disks button.operator')";
+    is(browser, "a disk", &format!("{manage}.checkVisibility()"))?;
+    browser.evaluate(&format!("{manage}.click()"))?;
     click(browser, "#manager", "Stop writes")?;
     click(browser, "#manager", "Return to service")?;
     click(browser, "#manager", "Close")?;
@@ -175,6 +223,8 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
     assert_eq!(browser.evaluate(&sign_in(code))?, "401");
     let (status, _) = eggs_harness::get(cluster.http(), "/api/v1/console/files?path=/")?;
     assert_eq!(status, 401);
+    let (status, _) = eggs_harness::get(cluster.http(), "/api/v1/console/damaged")?;
+    assert_eq!(status, 401);
 
     // Who has only the client secret manages no disks, no work and no quotas.
     let code = cluster.cli(&["sign-in"])?.ok()?.trim().to_owned();
@@ -186,5 +236,8 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
         "403"
     );
     assert_eq!(browser.evaluate(&post("quota?path=/papers", "{}"))?, "403");
+
+    let code = cluster.cli(&["sign-in", "--cluster-secret-file", &secret])?;
+    assert_eq!(browser.evaluate(&sign_in(code.ok()?.trim()))?, "200");
     Ok(())
 }

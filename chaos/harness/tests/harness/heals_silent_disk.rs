@@ -45,5 +45,12 @@ fn a_quiet_cluster_rebuilds_the_blocks_of_a_silent_disk() -> Result<()> {
     for victim in ["blocks1", "blocks5", "blocks8", "blocks15"] {
         cluster.eggsrun(&["kill", victim])?.ok()?;
     }
-    check_files(&cluster, "files")
+    check_files(&cluster, "files")?;
+    // Too few hosts are left to rebuild everything again.
+    until("health names an endangered file", BOUND, || {
+        cluster.cli(&["status"]).is_ok_and(|status| {
+            status.stdout.contains("FILES_ENDANGERED") && status.stdout.contains("damaged: /files")
+        })
+    })
+    .map(drop)
 }

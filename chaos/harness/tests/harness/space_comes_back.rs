@@ -111,20 +111,21 @@ fn a_file_whose_host_has_died_is_removed_after_ten_minutes() -> Result<()> {
     assert_ne!(transient_files()?.trim(), "[]");
 
     let processes = cluster.process_names()?;
-    let set_clocks_ahead = |ms: u64| {
+    let let_time_pass = |ms: u64| {
         let faults = ProcessFaults {
             clock_ns: ms as i64 * 1_000_000,
+            steady_ns: ms as i64 * 1_000_000,
             ..ProcessFaults::default()
         };
         let set = |process: &String| interposer.set_faults(process, faults);
         processes.iter().try_for_each(set)
     };
-    set_clocks_ahead(TRANSIENT_MS + 1000)?;
+    let_time_pass(TRANSIENT_MS + 1000)?;
     until("the file is gone", BOUND, || {
         transient_files().is_ok_and(|files| files.trim() == "[]")
     })?;
     // Blocks are erased only when the certificates to write them have expired.
-    set_clocks_ahead(2 * TRANSIENT_MS)?;
+    let_time_pass(2 * TRANSIENT_MS)?;
     until("its blocks are gone", BOUND, || {
         cluster.blocks().is_ok_and(|blocks| blocks.is_empty())
     })

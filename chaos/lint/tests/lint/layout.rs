@@ -33,7 +33,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "eggs-host",
-        &["eggs-durable", "eggs-proto", "eggs-raft", "eggs-cluster"],
+        &[
+            "eggs-durable",
+            "eggs-proto",
+            "eggs-raft",
+            "eggs-cluster",
+            "eggs-rpc",
+        ],
     ),
     ("eggs-audit", &["eggs-proto"]),
     ("eggs-shard", &["eggs-proto", "eggs-machine", "eggs-audit"]),
@@ -68,7 +74,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("eggs-registry-state", &["eggs-proto", "eggs-machine"]),
-    ("eggs-console", &["eggs-proto", "eggs-client"]),
+    ("eggs-console", &["eggs-proto", "eggs-client", "eggs-rpc"]),
     (
         "eggs-registry-server",
         &[
@@ -135,6 +141,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-cli",
         &[
+            "eggs-shard",
             "eggs-proto",
             "eggs-rpc",
             "eggs-trace",

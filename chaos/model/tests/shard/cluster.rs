@@ -86,13 +86,13 @@ impl Cluster {
             now: self.now,
         };
         let command = prepare(SHARD, &self.store, &context, change).unwrap()?;
-        let header = CommandHeader {
-            now: self.now,
-            request: Some(RequestId {
+        let header = CommandHeader::at(
+            self.now,
+            Some(RequestId {
                 client: 1,
                 sequence,
             }),
-        };
+        );
         let body = encode(&command);
         let command = Command { header, body };
         self.log.push(command.clone());
@@ -131,7 +131,9 @@ impl Cluster {
             let after = garbage.last().map(|block: &GarbageBlock| block.facts.block);
             let limit = 4096;
             match self.query(&ShardQuery::VisitGarbage { after, limit }) {
-                Ok(ShardReply::Garbage { mut blocks, more }) => {
+                Ok(ShardReply::Garbage {
+                    mut blocks, more, ..
+                }) => {
                     garbage.append(&mut blocks);
                     if !more {
                         return garbage;

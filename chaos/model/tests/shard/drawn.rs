@@ -13,6 +13,15 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "only for files of other shards: meta/cdc/tests, chaos/sim",
     ),
     ("AssignToHdd", "the model has no disks: meta/shard/src/fuzz"),
+    ("MarkBlocks", "the model has no disks: meta/shard/src/fuzz"),
+    (
+        "RelinkExtent",
+        "only after a restore: meta/shard/src/relink",
+    ),
+    (
+        "DiscardUnnamed",
+        "only after a restore: meta/shard/src/relink",
+    ),
     ("SetLocks", "locks.rs"),
     ("WatchFiles", "only for files of other shards: chaos/sim"),
     (

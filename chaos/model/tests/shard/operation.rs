@@ -132,6 +132,11 @@ pub enum Operation {
     Report {
         forgotten: bool,
     },
+    /// Stores an extent of a file anew.
+    Convert {
+        file: usize,
+        which: u8,
+    },
     /// Rebuilds some blocks of a file.
     Heal {
         file: usize,
@@ -167,7 +172,7 @@ pub enum ContentWay {
     },
 }
 
-const KINDS: usize = 27;
+const KINDS: usize = 28;
 /// The two ways to publish and the four ways to commit count separately.
 pub const LABELS: usize = KINDS + 4;
 /// These operations are drawn more often: removing a directory rarely succeeds, and there are
@@ -279,6 +284,10 @@ impl Operation {
             20 => Self::Report {
                 forgotten: b % 3 == 0,
             },
+            35 => Self::Convert {
+                file: dir,
+                which: b,
+            },
             21 => Self::Heal {
                 file: dir,
                 which: b,
@@ -374,6 +383,7 @@ impl Operation {
             Self::ClearPolicy { .. } => "clear policy",
             Self::Report { .. } => "report",
             Self::Heal { .. } => "heal",
+            Self::Convert { .. } => "convert",
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod attributes;
 mod committing;
+mod converting;
 mod healing;
 mod transactions;
 mod writing;
@@ -191,6 +192,7 @@ impl Run {
             Operation::SetPolicy { dir, policy } => self.set_policy(self.dir(*dir), policy),
             Operation::ClearPolicy { dir, kind } => self.clear_policy(self.dir(*dir), *kind),
             Operation::Heal { file, which } => (self.heal(*file, *which), Ok(())),
+            Operation::Convert { file, which } => self.convert(*file, *which),
             Operation::Report { forgotten } => (self.report(*forgotten), Ok(())),
         }
     }
@@ -471,7 +473,13 @@ impl Run {
         let erased: Vec<_> = erased.collect();
         let blocks: BTreeSet<_> = erased.iter().map(|block| block.block).collect();
         assert_eq!(blocks, self.placed, "blocks leaked");
-        assert_eq!(self.change(GarbageErased { erased }), Ok(()));
+        assert_eq!(
+            self.change(GarbageErased {
+                erased,
+                forwarded: None
+            }),
+            Ok(())
+        );
         let usage = self.cluster.usage();
         assert_eq!(
             (usage.files, usage.directories, usage.transients),

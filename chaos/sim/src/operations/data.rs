@@ -135,6 +135,19 @@ impl Act {
         Ok(NewContent { file, cookie, last })
     }
 
+    /// Writes a transient file with one certified extent in blocks.
+    pub(super) async fn store_extent(
+        &self,
+        entry: &EntryName,
+        (shard, size): (ShardId, u64),
+        random: &mut Random,
+    ) -> Outcome<(InodeId, Cookie)> {
+        let (writing, filled) = self.start_with(entry, (shard, size), random).await?;
+        let (offset, proofs) = filled.last.ok_or(Failure::TooLate)?;
+        self.certify(&writing, offset, proofs).await?;
+        Ok((writing.file, writing.cookie))
+    }
+
     /// What a file becomes: mostly one of its own, else the next version of what has the name at
     /// that moment.
     fn target(&self, entry: EntryName, replace: Replace, random: &mut Random) -> PublishTarget {
@@ -161,13 +174,23 @@ impl Act {
         shard: ShardId,
         random: &mut Random,
     ) -> Outcome<(Writing, Filled)> {
+        let first = random.permille(400);
+        let size = if first { random.between(1, 20_000) } else { 0 };
+        self.start_with(entry, (shard, size), random).await
+    }
+
+    /// Starts a file with a first extent of this size, unless that is 0.
+    async fn start_with(
+        &self,
+        entry: &EntryName,
+        (shard, size): (ShardId, u64),
+        random: &mut Random,
+    ) -> Outcome<(Writing, Filled)> {
         let (dir, note) = (entry.dir, entry.name.to_string());
         let attributes = ATTRIBUTES;
         let policies = self.effective(dir);
-        let first = random.permille(400);
-        let size = if first { random.between(1, 20_000) } else { 0 };
         let plan = policies.plan(size);
-        let start = if first {
+        let start = if size > 0 {
             C::CreateWithExtent(CreateWithExtent {
                 dir,
                 attributes,

@@ -25,6 +25,7 @@ impl Act {
                     block: self.some_garbage(dir).await?,
                     proof: MacTag([7; 16]),
                 }],
+                forwarded: None,
             }),
         };
         self.client.change(shard, change, deadline_us).await?;

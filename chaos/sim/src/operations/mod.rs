@@ -1,6 +1,7 @@
 //! Operations of clients. Their targets depend on the plan and on the current files.
 
 mod cheat;
+mod convert;
 mod data;
 mod drafts;
 mod edits;
@@ -92,6 +93,7 @@ impl Act {
             Operation::JuggleOver => self.juggle_over(random).await,
             Operation::JuggleUnder => self.juggle_under(random).await,
             Operation::Heal => self.heal(random).await,
+            Operation::Convert => self.convert(random).await,
             Operation::Cheat => self.cheat(random).await,
             Operation::Xattrs => self.xattrs(random).await,
             Operation::Edit => self.edit(random).await,

@@ -114,7 +114,7 @@ impl World {
         let context = QueryContext {
             keys: &|_| None,
             origin: PeerRole::Server,
-            now: Time(self.now_us / 1000),
+            now: Time(0),
         };
         let state = &self.group(GroupId::of_shard(shard)).state;
         match eggs_shard::query(shard, state, &context, query) {

@@ -3,8 +3,8 @@
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AddHole, AddInline, AddName, CertifyExtent, ClearPolicy, CommitContent, CreateFile,
-    CreateSymlink, CreateWithExtent, DestroyTransient, EndDraft, FinishHeal, KeepAlive,
+    AddHole, AddInline, AddName, CertifyExtent, ClearPolicy, CommitContent, ConvertExtent,
+    CreateFile, CreateSymlink, CreateWithExtent, DestroyTransient, EndDraft, FinishHeal, KeepAlive,
     LastContent, LinkDirectory, Publish, PublishTarget, RemoveXattr, RenameDentry, RenewDraft,
     Replace, ReplaceBlocks, ReserveName, SaveDraft, ScrapForeign, ScrapTransient, SetLocks,
     SetPolicy, SetXattr, ShardChange as C, ShareExtents, UndeleteFile, UnlinkFile,
@@ -71,6 +71,8 @@ pub(super) enum OnInodes<'a> {
     Finishes(InodeId, Option<Vec<Part>>),
     /// The content of a file or draft changes.
     Commits(&'a CommitContent),
+    /// An extent gets the blocks of a transient file.
+    Converts(&'a ConvertExtent),
     /// A transient file becomes a draft.
     Saves(&'a SaveDraft),
     /// A draft gets a new deadline and terms.
@@ -239,6 +241,10 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
+        | C::RelinkExtent(_)
+        | C::DiscardUnnamed(_)
+        | C::MarkBlocks(_)
+        | C::ConvertExtent(_)
         | C::SetLocks(_)
         | C::Commit(_)
         | C::SaveDraft(_)
@@ -277,6 +283,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
             OnInodes::Appends(*file, Part::Inline(content.clone()))
         }
         C::Commit(request) => OnInodes::Commits(request),
+        C::ConvertExtent(request) => OnInodes::Converts(request),
         C::SaveDraft(request) => OnInodes::Saves(request),
         C::RenewDraft(request) => OnInodes::Renews(request),
         C::EndDraft(request) => OnInodes::Ends(request),
@@ -328,6 +335,9 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
+        | C::RelinkExtent(_)
+        | C::DiscardUnnamed(_)
+        | C::MarkBlocks(_)
         | C::WatchFiles(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)

@@ -61,6 +61,7 @@ impl World {
                 Ok(())
             }
             OnInodes::Commits(commit) => self.see_commit(commit, now),
+            OnInodes::Converts(swap) => self.see_converted(swap, now),
             OnInodes::Saves(save) => self.see_saved(save, now),
             OnInodes::Renews(renew) => {
                 self.renew(renew.file, now)?.terms = renew.terms.clone();
@@ -163,7 +164,7 @@ impl World {
         {
             return Err(format!("{inode} is collected and has the name {entry:?}"));
         }
-        let age_ms = now.ms_since(snapshot.removed);
+        let age_ms = now.ms_since(snapshot.removed_steady);
         // Where versions count, the collector saw enough newer ones; some may have come back since.
         if age_ms < self.oracle.keep_ms_min && !self.oracle.versions_count {
             return Err(format!("a snapshot was collected after {age_ms} ms"));
@@ -201,6 +202,7 @@ impl World {
             | OnInodes::Shares(_)
             | OnInodes::Finishes(..)
             | OnInodes::Commits(_)
+            | OnInodes::Converts(_)
             | OnInodes::Saves(_)
             | OnInodes::Renews(_)
             | OnInodes::Ends(_)

@@ -9,6 +9,7 @@ mod answers;
 mod blocks;
 mod check;
 mod content;
+mod conversion;
 mod edits;
 mod effect;
 mod files;
@@ -51,6 +52,8 @@ pub struct Oracle {
     pub names: Names,
     /// Creation times of names, where they are known.
     pub(crate) created: BTreeMap<InodeId, Time>,
+    /// Whether the date of the cluster may have been wrong.
+    pub(crate) all_clocks_were_wrong: bool,
     /// The first answer to each change.
     pub(crate) answers: BTreeMap<(GroupId, RequestId), Vec<u8>>,
     /// Transactions in progress.
@@ -63,6 +66,8 @@ pub struct Oracle {
     pub(crate) deadlines: BTreeMap<InodeId, Time>,
     /// Content of files.
     pub(crate) contents: BTreeMap<InodeId, Vec<Part>>,
+    /// Transient files of conversions, with the content that each one encodes anew.
+    pub(crate) encodes: BTreeMap<InodeId, Part>,
     /// The versions of files whose content was replaced.
     pub(crate) versions: BTreeMap<InodeId, InodeId>,
     /// The space that replaced content shares with the next version. Totals count it only there.

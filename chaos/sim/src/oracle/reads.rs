@@ -44,6 +44,7 @@ impl World {
             | ShardQuery::VisitDirectories { .. }
             | ShardQuery::VisitFiles { .. }
             | ShardQuery::VisitGarbage { .. }
+            | ShardQuery::Owners { .. }
             | ShardQuery::FilesOnService { .. }
             | ShardQuery::Usage
             | ShardQuery::TestLock { .. }

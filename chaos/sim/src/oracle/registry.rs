@@ -107,12 +107,20 @@ impl World {
             // All processes see the quotas in the map.
             RegistryCommand::SetQuota { .. } => {}
             RegistryCommand::Claim { .. }
+            | RegistryCommand::ClaimLocation(_)
+            | RegistryCommand::NoteReview(_)
             | RegistryCommand::NoteMembers(_)
             | RegistryCommand::Retire { .. }
+            | RegistryCommand::NoteRecovery(_)
+            | RegistryCommand::NoteReplicas { .. }
             | RegistryCommand::NoteSpace { .. }
             | RegistryCommand::NoteSchemes { .. }
             | RegistryCommand::ReplaceSchemes { .. }
+            | RegistryCommand::NoteData(_)
             | RegistryCommand::NoteMetricsAddress { .. }
+            | RegistryCommand::Describe { .. }
+            | RegistryCommand::NoteActivity(_)
+            | RegistryCommand::NoteEvents(_)
             | RegistryCommand::NoteProgram { .. }
             | RegistryCommand::RaiseLevel { .. }
             | RegistryCommand::NameSuccessor { .. }

@@ -1,8 +1,9 @@
 //! Changes of one shard as they are committed.
 
+use eggs_machine::LogClock;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{AddReference, NewDentry, Replace, ShardChange as C, ShardReply};
-use eggs_proto::{Refusal, ShardId, Time, decode};
+use eggs_proto::{InodeId, Refusal, ShardId, decode};
 
 use super::Before;
 use super::effect::{OnNames, on_names};
@@ -19,9 +20,10 @@ impl World {
         shard: ShardId,
         change: &C,
         before: &Before,
-        now: Time,
+        clock: LogClock,
         reply: &[u8],
     ) {
+        let now = clock.steady;
         let Ok(answer) = decode::<Answer>(reply) else {
             return self.violate(|| format!("shard {shard} replied nonsense to {change:?}"));
         };
@@ -36,7 +38,7 @@ impl World {
             let text = format!("shard {shard} at {now}: {change:?} -> {answer:?}");
             self.trace.say(self.now_us, &text);
         }
-        let seen = self.see_names(change, &answer, now);
+        let seen = self.see_names(change, &answer, clock);
         let seen = seen.and_then(|()| self.see_inodes(change, &answer, before, now));
         let seen = seen.and_then(|()| match (change, &answer) {
             (
@@ -52,7 +54,7 @@ impl World {
         }
     }
 
-    fn see_names(&mut self, change: &C, answer: &Answer, now: Time) -> Result<(), String> {
+    fn see_names(&mut self, change: &C, answer: &Answer, clock: LogClock) -> Result<(), String> {
         let effect = on_names(change)?;
         let reply = match answer {
             Ok(reply) => reply,
@@ -66,7 +68,11 @@ impl World {
             other => Err(format!("it was answered {}", label(other))),
         };
         let deadlines = &self.oracle.deadlines;
-        let is_alive = |file| deadlines.get(&file).is_some_and(|deadline| now < *deadline);
+        let is_alive = |file| {
+            deadlines
+                .get(&file)
+                .is_some_and(|deadline| clock.steady < *deadline)
+        };
         let names = &mut self.oracle.names;
         match effect {
             OnNames::Nothing => Ok(()),
@@ -86,6 +92,13 @@ impl World {
                     && is_alive(*holder)
                 {
                     return Err(format!("{entry:?} is reserved for {holder}"));
+                }
+                let created = |inode: Option<InodeId>| self.oracle.created.get(&inode?).copied();
+                if let (Some(old), Some(new)) =
+                    (created(names.get(&entry)), created(linked.clone().ok()))
+                    && new < old
+                {
+                    return Err(format!("a version of {new} has replaced one of {old}"));
                 }
                 names.reserved.retain(|_, holder| Some(*holder) != writer);
                 names.make_way(&entry, replace)?;
@@ -141,7 +154,10 @@ impl World {
                 if source != target {
                     for inode in [names.get(&source), names.get(&target)].iter().flatten() {
                         match names.places(*inode).len() {
-                            1 => self.oracle.created.insert(*inode, now),
+                            // After a step back of the date, the time depends on the old versions.
+                            1 if clock.now == clock.log_time => {
+                                self.oracle.created.insert(*inode, clock.now)
+                            }
                             _ => self.oracle.created.remove(inode),
                         };
                     }

@@ -26,7 +26,7 @@ impl World {
     pub(crate) fn watch_before(&mut self, id: GroupId, proposal: &Proposal) -> Before {
         let group = self.group(id);
         let mut before = Before {
-            log_time: group.log_time(),
+            log_time: group.clock().log_time,
             step: None,
             snapshot: None,
         };
@@ -55,7 +55,9 @@ impl World {
         before: &Before,
         reply: &[u8],
     ) {
-        let now = self.group(id).log_time();
+        let clock = self.group(id).clock();
+        let now = clock.log_time;
+        self.check_clocks(id);
         if let Some(request) = proposal.command.header.request
             && !self.is_first(id, request, reply)
         {
@@ -71,7 +73,7 @@ impl World {
         }
         match (&proposal.known, id.shard()) {
             (Known::Shard { change, .. }, Some(shard)) => {
-                self.watch_shard(shard, change, before, now, reply);
+                self.watch_shard(shard, change, before, clock, reply);
             }
             (Known::Cdc(command), _) => self.watch_transaction(command, before, reply),
             (Known::Registry(command), _) => self.watch_registry(command, reply),

@@ -21,14 +21,36 @@ pub struct OperatorSecret {
 #[derive(Clone, Copy, Debug)]
 pub struct GivenRate(pub Option<u64>);
 
+/// How to list damaged files.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct DamageListing {
+    /// List at most so many files, and only count the others.
+    #[arg(long, value_name = "NUMBER", default_value_t = 10_000)]
+    pub limit: usize,
+}
+
 /// What to do with background work.
 #[derive(Clone, Debug, Subcommand)]
 pub enum GcVerb {
     /// Show the rate of all background work, the time left, and files with lost blocks.
     Status,
+    /// List unreadable and endangered files by path, the worst first.
+    Damaged(DamageListing),
+    /// Verify the blocks of a file, a tree or a disk now, and repair the damaged ones.
+    Scrub {
+        /// A file, a directory, or a disk as `disk list` shows it.
+        #[arg(value_name = "PATH|DISK")]
+        target: OsString,
+        /// How to list the files that stay damaged.
+        #[command(flatten)]
+        listing: DamageListing,
+        /// Only operators may do this.
+        #[command(flatten)]
+        secret: OperatorSecret,
+    },
     /// Stop one kind of work for some time.
     Pause {
-        /// `repair`, `balance`, `scrub` or `collect`.
+        /// `repair`, `balance`, `scrub`, `collect` or `convert`.
         work: WorkKind,
         /// The work goes on by itself after this time, at most 30d.
         #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_pause)]
@@ -39,7 +61,7 @@ pub enum GcVerb {
     },
     /// End a pause.
     Resume {
-        /// `repair`, `balance`, `scrub` or `collect`.
+        /// `repair`, `balance`, `scrub`, `collect` or `convert`.
         work: WorkKind,
         /// Only operators may do this.
         #[command(flatten)]
@@ -47,7 +69,7 @@ pub enum GcVerb {
     },
     /// Make one kind of work slower or faster than the options of eggsgc say.
     Throttle {
-        /// `repair`, `balance` or `scrub`.
+        /// `repair`, `balance`, `scrub` or `convert`.
         work: WorkKind,
         /// Bytes per second for each collector, such as 50M; `default` returns to the options.
         #[arg(value_parser = |text: &str| parse_bandwidth(text, "default"))]
@@ -56,6 +78,24 @@ pub enum GcVerb {
         #[command(flatten)]
         secret: OperatorSecret,
     },
+    /// Store old files with the scheme and class that the policies of their directories give now.
+    Convert(ConvertArguments),
+}
+
+/// Which files to convert.
+#[derive(Clone, Debug, Args)]
+pub struct ConvertArguments {
+    /// A file, or a directory with all below it. Without it, list the conversions under way.
+    pub path: Option<OsString>,
+    /// Start the conversion. Without this option, only show what would be converted.
+    #[arg(long, requires = "path")]
+    pub apply: bool,
+    /// End the conversion. Converted files stay so.
+    #[arg(long, requires = "path", conflicts_with = "apply")]
+    pub cancel: bool,
+    /// Only operators may do this.
+    #[command(flatten)]
+    pub secret: OperatorSecret,
 }
 
 /// What to do with the audit log.
@@ -106,9 +146,11 @@ pub struct LimitArguments {
 impl GcVerb {
     pub(crate) fn cluster_secret_file(&self) -> Option<&Path> {
         match self {
-            Self::Status => None,
+            Self::Status | Self::Damaged(_) => None,
             Self::Pause { secret, .. }
+            | Self::Scrub { secret, .. }
             | Self::Resume { secret, .. }
+            | Self::Convert(ConvertArguments { secret, .. })
             | Self::Throttle { secret, .. } => Some(&secret.cluster_secret_file),
         }
     }

@@ -44,6 +44,7 @@ fn help_mentions_every_verb() {
         "gc",
         "status",
         "meta",
+        "clock",
         "upgrade",
         "sign-in",
         "identity",

@@ -65,6 +65,14 @@ pub enum MetaVerb {
         #[arg(long)]
         apply: bool,
     },
+    /// Show how groups that have lost their majority for good can be founded anew from the
+    /// replicas that are left, and what may be missing then. May be repeated until it is done.
+    Recover {
+        /// Found them anew, make them agree, and check the file system. The processes that do not
+        /// answer can never return.
+        #[arg(long)]
+        apply: bool,
+    },
     /// Back the metadata up, as of one moment, while it is used. Into the same directory again,
     /// only what has changed is stored. The directory then holds the keys of the disks: it is made
     /// for its owner alone.
@@ -76,7 +84,8 @@ pub enum MetaVerb {
         #[arg(long, value_name = "IMAGES")]
         keep: Option<NonZeroU64>,
     },
-    /// Fill an empty cluster from a backup. Its disks are found again if their processes run in it.
+    /// Fill an empty cluster from a backup, and find the content of its files on the disks. Exit
+    /// code 3 if files stay incomplete.
     Restore {
         /// The directory of the backup.
         dir: PathBuf,
@@ -89,6 +98,15 @@ pub enum MetaVerb {
         /// Even if there may be too little space under the metadata.
         #[arg(long)]
         little_space: bool,
+    },
+    /// Search all disks for the content that files lack, as a restore does. It erases nothing, and
+    /// pauses collection for a day. Exit code 3 if files stay incomplete.
+    Relink,
+    /// Show the blocks that no file names, such as those written after a restored backup.
+    Sweep {
+        /// Free them. Clients may go on writing.
+        #[arg(long)]
+        apply: bool,
     },
     /// Compare the replicas of all groups; or look whether a backup is whole and is what the
     /// cluster has. Exit code 4 if not.

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
-use eggs_cluster::MoveProgress;
+use eggs_cluster::{GroupError, MoveProgress};
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
-use eggs_proto::moves::Move;
 use eggs_proto::{CallError, CallResult, GroupId, NodeId};
 use futures::StreamExt as _;
 use futures::stream;
@@ -76,16 +75,16 @@ pub(crate) enum MoveResult {
     Nothing,
 }
 
-/// Executes a move step by step. Calls `tell` with the reason of each delay.
+/// Changes the members of a group step by step. Calls `tell` with the reason of each delay.
 pub(crate) async fn carry_out(
-    client: &Client,
-    wanted: Move,
+    group: GroupId,
+    advance: impl AsyncFn() -> Result<MoveProgress, GroupError>,
     patience: Duration,
     tell: &impl Fn(&str),
 ) -> Result<MoveResult, VerbFailure> {
     let begin = Instant::now();
     loop {
-        let progress = client.cluster().advance_move(wanted, &[]).await;
+        let progress = advance().await;
         let waits = match progress.map_err(|_| needs_secret())? {
             MoveProgress::Done => return Ok(MoveResult::Done),
             MoveProgress::Nothing => return Ok(MoveResult::Nothing),
@@ -94,10 +93,8 @@ pub(crate) async fn carry_out(
         };
         tell(&waits);
         if begin.elapsed() > patience {
-            let sentence = format!(
-                "{} is not moved yet: {waits}; repeat the command to go on",
-                wanted.group
-            );
+            let sentence =
+                format!("{group} is not moved yet: {waits}; repeat the command to go on");
             return Err(VerbFailure::new(ExitStatus::Partly, sentence));
         }
         tokio::time::sleep(PAUSE).await;

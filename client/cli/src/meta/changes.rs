@@ -15,13 +15,14 @@ use serde_json::json;
 use super::ask::{MoveResult, carry_out, leader_of, look, needs_secret};
 use super::balance::{NodeHosts, balance as plan_balance};
 use super::group_progress::GroupProgress;
+use super::grow_back::{add_replicas, lost_process};
 use super::spread::crowds;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput};
 
 /// Groups moved in parallel. Each process sends at most two checkpoints at once.
-const MOVED_AT_ONCE: usize = 8;
+pub(super) const MOVED_AT_ONCE: usize = 8;
 /// Longest transfer of leadership.
 const TRANSFER: Duration = Duration::from_secs(10);
 /// Longest wait until the registry knows the new members.
@@ -133,8 +134,13 @@ pub(crate) async fn replace(
         })
         .collect();
     check_hosts(client, &moves, crowding).await?;
-    let moved = move_all(context, &moves).await?;
-    retire(client, old).await?;
+    let mut moved = move_all(context, &moves).await?;
+    let mut retired = old;
+    if let Some(lost) = lost_process(client, old).await? {
+        moved += add_replicas(context, &lost, new, crowding).await?;
+        retired = lost.node;
+    }
+    retire(client, retired).await?;
     let groups = if moved == 1 { "group" } else { "groups" };
     let sentence =
         format!("{new} has replaced {old} in {moved} {groups}; {old} must not be started again");
@@ -206,6 +212,13 @@ impl HostCrowding {
 pub(crate) enum ChangeIntent {
     Tell,
     Do,
+}
+
+impl ChangeIntent {
+    /// As `--apply` says.
+    pub(crate) const fn of(apply: bool) -> Self {
+        if apply { Self::Do } else { Self::Tell }
+    }
 }
 
 fn tell(context: &VerbContext, moves: &[Move]) -> Result<ExitStatus, VerbFailure> {
@@ -294,7 +307,8 @@ async fn move_all(context: &VerbContext, moves: &[Move]) -> Result<u64, VerbFail
     let progress = &GroupProgress::new(moves.len());
     let moving = stream::iter(moves).map(|wanted| async move {
         let tell = |why: &str| progress.waits(wanted.group, why);
-        let moved = carry_out(client, *wanted, patience, &tell).await;
+        let advance = async || client.cluster().advance_move(*wanted, &[]).await;
+        let moved = carry_out(wanted.group, advance, patience, &tell).await;
         progress.done(wanted.group);
         moved
     });

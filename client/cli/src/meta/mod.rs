@@ -7,6 +7,8 @@ mod backup;
 mod balance;
 mod changes;
 mod group_progress;
+mod grow_back;
+pub(crate) mod recover;
 mod spread;
 mod status;
 mod view;
@@ -40,14 +42,8 @@ pub(crate) async fn run(context: &VerbContext, verb: MetaVerb) -> Result<ExitSta
             new,
             fewer_hosts,
         } => changes::replace(context, (old, new), HostCrowding::of(fewer_hosts)).await,
-        MetaVerb::Balance { apply, .. } => {
-            let intent = if apply {
-                ChangeIntent::Do
-            } else {
-                ChangeIntent::Tell
-            };
-            changes::balance(context, intent).await
-        }
+        MetaVerb::Balance { apply, .. } => changes::balance(context, ChangeIntent::of(apply)).await,
+        MetaVerb::Recover { .. } => Ok(ExitStatus::Fine), // not reached: it connects by itself
         MetaVerb::Backup { dir, keep } => backup::take(context, &dir, keep).await,
         MetaVerb::Restore {
             dir,
@@ -67,6 +63,9 @@ pub(crate) async fn run(context: &VerbContext, verb: MetaVerb) -> Result<ExitSta
             };
             backup::restore(context, &dir, image, (other, tight)).await
         }
+        MetaVerb::Relink => backup::run_relink(context).await,
+        MetaVerb::Sweep { apply: true } => backup::sweep(context, ChangeIntent::Do).await,
+        MetaVerb::Sweep { apply: false } => backup::sweep(context, ChangeIntent::Tell).await,
         MetaVerb::Verify {
             dir: Some(dir),
             image,

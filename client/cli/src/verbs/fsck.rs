@@ -70,6 +70,25 @@ pub(crate) async fn run(
     })
 }
 
+/// The lines and the JSON of a check that follows repairs. The repaired findings come first.
+pub(crate) fn show_after_repairs(repaired: &[Finding], last: &FsckReport) -> (Vec<String>, Value) {
+    let show = |finding: &Finding| {
+        let steps: Vec<String> = finding.repair.iter().map(show_step).collect();
+        let (code, _) = finding.code.words();
+        format!("settled {code}: {}", steps.join("; "))
+    };
+    let mut lines: Vec<String> = repaired.iter().map(show).collect();
+    let outcomes: Vec<_> = last
+        .findings
+        .iter()
+        .map(|_| RepairOutcome::NotTried)
+        .collect();
+    let mut json = as_json(last, &outcomes);
+    json["settled"] = json!(lines);
+    lines.extend(as_lines(last, &outcomes, FsckMode::Report));
+    (lines, json)
+}
+
 fn as_lines(report: &FsckReport, outcomes: &[RepairOutcome], mode: FsckMode) -> Vec<String> {
     let mut lines = Vec::new();
     for (finding, outcome) in report.findings.iter().zip(outcomes) {
@@ -166,6 +185,12 @@ fn show_step(step: &RepairStep) -> String {
         RepairStep::Shard(ShardRepair::ForgetReport { dir, child }) => {
             format!("let {dir} forget when {child} reported")
         }
+        RepairStep::Shard(ShardRepair::InodeDates { inode }) => {
+            format!("move the future dates of {inode} to the present")
+        }
+        RepairStep::Shard(ShardRepair::NameDates { dir, name }) => {
+            format!("move the future dates of {} in {dir}", show_name(name))
+        }
         RepairStep::Shard(ShardRepair::ReportAgain { dir }) => {
             format!("let {dir} report again")
         }
@@ -187,6 +212,20 @@ fn show_step(step: &RepairStep) -> String {
                 name.dir
             )
         }
+        RepairStep::Shard(ShardRepair::EndName { owner, .. }) => {
+            format!(
+                "end the name {} in {}",
+                show_name(owner.name()),
+                owner.dir()
+            )
+        }
+        RepairStep::Shard(ShardRepair::References { file, foreign, .. }) => {
+            format!(
+                "note that {} names of other shards hold {file}",
+                foreign.len()
+            )
+        }
+        RepairStep::Revive { dir } => format!("take back the removal of {dir}"),
         RepairStep::Unbar { dir, transaction } => {
             format!("end the bar of transaction {transaction} on {dir}")
         }

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use eggs_client::{Client, ClientError};
 use eggs_proto::registry::RegistryRequest;
 use eggs_proto::settings::SettingChange;
-use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::work::{WorkKind, WorkStatus};
 use eggs_proto::{
     BlockServiceId, ClusterMap, InodeId, LIST_ENTRIES_MAX, ProcessRole, ServiceState, ShardId,
@@ -30,6 +29,11 @@ type DamagedFiles = BTreeMap<u32, u64>;
 pub(crate) async fn run(context: &VerbContext, verb: GcVerb) -> Result<ExitStatus, VerbFailure> {
     let (kind, change, outcome) = match verb {
         GcVerb::Status => return status(context).await,
+        GcVerb::Damaged(listing) => return super::damaged::run(context, listing.limit).await,
+        GcVerb::Scrub {
+            target, listing, ..
+        } => return super::scrub::run(context, &target, listing.limit).await,
+        GcVerb::Convert(arguments) => return super::convert::run(context, arguments).await,
         GcVerb::Pause { work: kind, ms, .. } => (
             kind,
             SettingChange::Pause { kind, ms },
@@ -76,11 +80,13 @@ async fn all_work(client: &Client) -> Result<Vec<WorkStatus>, VerbFailure> {
 async fn status(context: &VerbContext) -> Result<ExitStatus, VerbFailure> {
     let client = &context.client;
     let failed = |error| VerbFailure::remote("ask", "the cluster", &error);
-    let map = client.refresh_map().await.map_err(failed)?;
+    let map = client.reload_map().await.map_err(failed)?;
     let files = count_all(client, &lost_services(&map))
         .await
         .map_err(failed)?;
     let work = all_work(client).await?;
+    let data = client.data_status().await.map_err(failed)?;
+    let scrub_age_ms = data.scrubbed.map(|time| map.time.ms_since(time));
     let collectors = map
         .nodes
         .iter()
@@ -92,9 +98,16 @@ async fn status(context: &VerbContext) -> Result<ExitStatus, VerbFailure> {
             "collectors": collectors,
             "files": files.values().sum::<u64>(),
             "files_by_lost_disks": files,
+            "scrub_age_ms": scrub_age_ms,
             "work": work,
         }))?,
-        OutputFormat::Text => output.lines(&describe(collectors.len(), &work, &files))?,
+        OutputFormat::Text => {
+            output.lines(&describe(collectors.len(), &work, &files))?;
+            let age = scrub_age_ms.map_or("never".into(), |ms| {
+                format!("{} ago", show_span(ms / 1000 * 1000))
+            });
+            output.line(format!("last complete scrub: {age}"))?;
+        }
     }
     output.finish()?;
     Ok(ExitStatus::Fine)
@@ -117,6 +130,9 @@ fn describe(collectors: usize, work: &[WorkStatus], files: &DamagedFiles) -> Vec
     ));
     for (disks, files) in files.iter().rev().filter(|(disks, _)| **disks > 1) {
         text.push(format!("  {files} on {disks} lost disks"));
+    }
+    if !files.is_empty() {
+        text.push("  `eggscli gc damaged` lists those that are in danger".into());
     }
     if !files.is_empty() && repair.is_some_and(|repair| state(repair) == "idle") {
         text.push("  repair begins ten minutes after a disk fell silent".into());
@@ -147,7 +163,7 @@ fn row(status: &WorkStatus) -> Vec<String> {
     let left = match kind {
         WorkKind::Repair => format!("{} files", progress.left),
         WorkKind::Collect => format!("{} blocks", progress.left),
-        WorkKind::Balance | WorkKind::Scrub => show_size(progress.left),
+        WorkKind::Balance | WorkKind::Scrub | WorkKind::Convert => show_size(progress.left),
     };
     let cells = [
         Some(kind.to_string()),
@@ -195,21 +211,13 @@ async fn count(
     for service in lost {
         let mut after = None;
         loop {
-            let query = ShardQuery::FilesOnService {
-                service: *service,
-                after,
-                limit: LIST_ENTRIES_MAX,
-            };
-            let ShardReply::Inodes { inodes, more } = client.shard_query(shard, query).await?
-            else {
-                let what = format!("shard {shard}");
-                return Err(ClientError::Protocol { what });
-            };
-            after = inodes.last().copied();
-            for file in inodes {
+            let page = client.files_on_service((shard, *service), after, LIST_ENTRIES_MAX);
+            let files;
+            (files, after) = page.await?;
+            for file in files {
                 *disks_of.entry(file).or_default() += 1;
             }
-            if !more || after.is_none() {
+            if after.is_none() {
                 break;
             }
         }
@@ -254,6 +262,7 @@ mod tests {
             "collectors: 1 of 2 run",
             "files with lost blocks: 400",
             "  50 on 2 lost disks",
+            "  `eggscli gc damaged` lists those that are in danger",
         ];
         assert_eq!(describe(2, &[repair, collect], &files), words);
     }

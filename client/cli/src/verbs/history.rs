@@ -162,6 +162,7 @@ mod tests {
                 created: Time(1_795_359_845_007),
             },
             removed: Time(1_795_359_846_000),
+            removed_steady: Time(1_795_359_846_000),
             inode: InodeId::new(InodeKind::File, ShardId(0), 1),
             owned: true,
             collecting: true,

@@ -2,12 +2,15 @@
 
 mod audit;
 mod cat;
+mod clock;
+mod convert;
 mod cp;
+mod damaged;
 mod disk;
 mod drain;
 mod du;
 mod find;
-mod fsck;
+pub(crate) mod fsck;
 mod gc;
 mod get;
 mod get_tree;
@@ -18,10 +21,12 @@ mod ls;
 mod mkdir;
 mod mv;
 mod policy;
+mod policy_list;
 mod put;
 mod put_tree;
 mod quota;
 mod rm;
+mod scrub;
 mod secret;
 mod sign_in;
 mod snapshots;
@@ -35,16 +40,19 @@ mod upgrade;
 mod write;
 mod xattr;
 
+pub(crate) use damaged::{names_json, show_names};
+
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_proto::ClusterMap;
 
-use crate::access::{cluster, connect};
+use crate::access::connect;
 use crate::args::{Args, CliVerb};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::meta;
+use crate::meta::recover::{self, ChangeIntent};
+use crate::meta::{self, MetaVerb};
 use crate::output::OutputFormat;
 use crate::request_trace::CommandTrace;
 
@@ -77,29 +85,23 @@ async fn run_connected(
     format: OutputFormat,
     map: &mut Arc<ClusterMap>,
 ) -> Result<ExitStatus, VerbFailure> {
-    let client = connect(&args).await?;
-    let patience = if let CliVerb::Meta { patience, .. } = &args.verb {
-        Duration::from_secs(*patience)
-    } else {
-        Duration::ZERO
-    };
-    let part_bytes = match args.verb {
-        CliVerb::Put {
-            part_size: Some(bytes),
-            ..
-        } => bytes,
-        _ => crate::upload_parts::PART_BYTES,
+    if let CliVerb::Meta {
+        verb: MetaVerb::Recover { apply },
+        ..
+    } = args.verb
+    {
+        return recover::run(&args, format, ChangeIntent::of(apply)).await;
+    }
+    let client = match connect(&args).await {
+        Err(failure) if matches!(args.verb, CliVerb::Status) => {
+            return status::run_without_leader(&args, format, failure).await;
+        }
+        connected => connected?,
     };
     if let CliVerb::Identity(verb) = &args.verb {
         return identity::run(&client, format, verb).await;
     }
-    let context = &VerbContext {
-        cluster: cluster(&args),
-        client,
-        format,
-        patience,
-        part_bytes,
-    };
+    let context = &VerbContext::of(&args, client, format);
     let done = act(context, args.verb).await;
     if let Some(cache) = context.client.cache() {
         cache.settle(CACHE_SETTLES).await;
@@ -236,6 +238,7 @@ async fn act(context: &VerbContext, verb: CliVerb) -> Result<ExitStatus, VerbFai
         CliVerb::Gc(verb) => gc::run(context, verb).await,
         CliVerb::Audit(verb) => audit::run(context, verb).await,
         CliVerb::Status => status::run(context).await,
+        CliVerb::Clock(verb) => clock::run(context, verb).await,
         CliVerb::Upgrade(verb) => upgrade::run(context, verb).await,
         CliVerb::Meta { verb, .. } => meta::run(context, verb).await,
     }

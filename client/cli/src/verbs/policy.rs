@@ -19,6 +19,7 @@ pub(crate) async fn run(
     verb: PolicyVerb,
 ) -> Result<ExitStatus, VerbFailure> {
     match verb {
+        PolicyVerb::List => super::policy_list::run(context).await?,
         PolicyVerb::Get { path } => get(context, &path).await?,
         PolicyVerb::Set { path, policy } => {
             let policy = policy::policy_of(policy)

@@ -220,6 +220,7 @@ const fn show_state(state: BlockState) -> &'static str {
         BlockState::Pending => "pending",
         BlockState::Stored => "stored",
         BlockState::Missing => "missing",
+        BlockState::Damaged => "damaged",
     }
 }
 

@@ -1,12 +1,17 @@
 //! `status`: prints health, processes and disks. The exit code says whether the cluster is healthy.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use eggs_client::Statistics;
+use eggs_proto::recovery::LastKnown;
 use eggs_proto::registry::{HealthReport, Severity};
 use eggs_proto::{BlockServiceInfo, ClusterMap, NodeInfo, SHARD_COUNT};
 use serde_json::{Value, json};
 
+use super::damaged::DamageSummary;
+use crate::access::connect_without_leader;
+use crate::args::Args;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::disk::show_state;
@@ -24,16 +29,59 @@ pub(crate) async fn run(context: &VerbContext) -> Result<ExitStatus, VerbFailure
     let health = client.health().await.map_err(failed)?;
     let map = client.refresh_map().await.map_err(failed)?;
     let statistics = client.statistics().await.map_err(failed)?;
+    let damage = DamageSummary::fetch(client).await.map_err(failed)?;
     let mut output = VerbOutput::new();
     match context.format {
-        OutputFormat::Json => output.json(&as_json(&health, &map, &statistics))?,
-        OutputFormat::Text => output.lines(&as_lines(&health, &map, &statistics))?,
+        OutputFormat::Json => {
+            let mut shown = as_json(&health, &map, &statistics);
+            shown["data"] = damage.as_json();
+            output.json(&shown)?;
+        }
+        OutputFormat::Text => output.lines(&as_lines(&health, &damage, &map, &statistics))?,
     }
     output.finish()?;
     Ok(match health.severity {
         Severity::Ok => ExitStatus::Fine,
         Severity::Degraded | Severity::Down => ExitStatus::Degraded,
     })
+}
+
+/// Prints what a process of the registry knows, if that explains why the connection has failed.
+pub(crate) async fn run_without_leader(
+    args: &Args,
+    format: OutputFormat,
+    failure: VerbFailure,
+) -> Result<ExitStatus, VerbFailure> {
+    let Ok(cluster) = connect_without_leader(args) else {
+        return Err(failure);
+    };
+    let known = cluster.last_known(Duration::from_secs(2)).await;
+    let known = known.filter(|known| !known.health.findings.is_empty());
+    let LastKnown { node, map, health } = known.ok_or(failure)?;
+    let mut output = VerbOutput::new();
+    match format {
+        OutputFormat::Json => {
+            let mut json = as_json(&health, &map, &no_statistics());
+            json["answered_by"] = json!(node.to_string());
+            output.json(&json)?;
+        }
+        OutputFormat::Text => {
+            output.lines(&health_lines(&health))?;
+            output.line(format!("\nthe processes, as {node} last knew them:"))?;
+            for info in &map.nodes {
+                output.line(format!("  {} {}", info.node, info.address))?;
+            }
+        }
+    }
+    output.finish()?;
+    Ok(ExitStatus::Degraded)
+}
+
+fn no_statistics() -> Statistics {
+    Statistics {
+        unknown_shards: SHARD_COUNT,
+        ..Statistics::default()
+    }
 }
 
 const fn show_severity(severity: Severity) -> &'static str {
@@ -44,7 +92,7 @@ const fn show_severity(severity: Severity) -> &'static str {
     }
 }
 
-fn as_lines(health: &HealthReport, map: &ClusterMap, statistics: &Statistics) -> Vec<String> {
+fn health_lines(health: &HealthReport) -> Vec<String> {
     let mut all = vec![format!("health: {}", show_severity(health.severity))];
     for finding in &health.findings {
         all.push(format!(
@@ -56,6 +104,17 @@ fn as_lines(health: &HealthReport, map: &ClusterMap, statistics: &Statistics) ->
         all.push(format!("    affects: {}", finding.affects));
         all.push(format!("    next: {}", finding.remedy));
     }
+    all
+}
+
+fn as_lines(
+    health: &HealthReport,
+    damage: &DamageSummary,
+    map: &ClusterMap,
+    statistics: &Statistics,
+) -> Vec<String> {
+    let mut all = health_lines(health);
+    all.extend(damage.as_lines());
     all.push(files(statistics));
     for class in &statistics.classes {
         all.push(format!(

@@ -276,6 +276,7 @@ mod tests {
                 created: Time(*created),
             },
             removed: Time(*removed),
+            removed_steady: Time(*removed),
             inode,
             owned: true,
             collecting: false,

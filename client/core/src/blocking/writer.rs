@@ -150,8 +150,8 @@ impl BlockingClient {
         })
     }
 
-    /// Copies a file within the cluster. The copy shares large extents with the original where both
-    /// are on one shard.
+    /// Copies a file within the cluster. The copy follows the policies of its directory. It shares
+    /// large extents that do so already, where both files are on one shard.
     pub fn copy(
         &self,
         source: impl AsRef<[u8]>,

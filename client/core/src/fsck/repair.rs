@@ -3,10 +3,10 @@
 use eggs_proto::audit::{Finding, RepairStep, ShardRepair};
 use eggs_proto::cdc::{CdcRequest, EntryName};
 use eggs_proto::shard::{
-    DirectoryOutcome, JobProgress, ReleaseAction, ReleaseDentry, SettleDirectory, ShardChange,
-    ShardReply,
+    DirectoryOutcome, JobProgress, ReleaseAction, ReleaseDentry, ReviveDirectory, SettleDirectory,
+    ShardChange, ShardReply,
 };
-use eggs_proto::{InodeId, Name, NewAttributes, Refusal};
+use eggs_proto::{InodeId, Name, NewAttributes, Refusal, TransactionId};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -49,6 +49,12 @@ impl Client {
                     transaction,
                 };
                 self.shard_change(dir.shard(), release).await.map(drop)
+            }
+            // No transaction has the number 0. The next audit finds its bar, and ends it.
+            RepairStep::Revive { dir } => {
+                let transaction = TransactionId(0);
+                let revive = ReviveDirectory { dir, transaction };
+                self.shard_change(dir.shard(), revive).await.map(drop)
             }
             RepairStep::Unbar { dir, transaction } => {
                 let outcome = DirectoryOutcome::Attached;

@@ -76,7 +76,7 @@ struct NameChanges {
 /// What a name stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NameState {
-    /// An inode, since this log time of the shard.
+    /// An inode, since this timestamp of the shard.
     Inode(InodeId, Time),
     /// No inode.
     Free,

@@ -90,7 +90,7 @@ impl Client {
 
     /// Like [`Client::versions`], but resolves the path as it was at `time`.
     ///
-    /// The time is the log time of each shard. [`Versions::at`] returns the inode of that time.
+    /// Each shard has its own timestamps. [`Versions::at`] returns the inode of that time.
     pub async fn versions_at(
         &self,
         path: impl AsRef<[u8]>,

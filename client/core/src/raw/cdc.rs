@@ -1,8 +1,9 @@
 //! Requests to the CDC.
 
 use eggs_cluster::GroupCall;
+use eggs_proto::audit::CdcAuditPage;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus};
-use eggs_proto::{GroupId, MessageKind, Refusal, RequestId};
+use eggs_proto::{GroupId, MessageKind, Refusal, RequestId, TransactionId};
 
 use super::lock_wait::LockWait;
 use super::{QUERY_ATTEMPT, TRANSACTION_ATTEMPT};
@@ -49,6 +50,13 @@ impl Client {
     /// Returns what the CDC is working on.
     pub async fn cdc_status(&self) -> Result<CdcStatus, ClientError> {
         self.cdc_ask(&CdcRequest::Status).await
+    }
+
+    /// Returns the transactions that the CDC has begun and not ended.
+    pub async fn running_transactions(&self) -> Result<Vec<TransactionId>, ClientError> {
+        let (after, limit) = (None, 1);
+        let page: CdcAuditPage = self.cdc_ask(&CdcRequest::Audit { after, limit }).await?;
+        Ok(page.running.iter().map(|one| one.transaction).collect())
     }
 
     /// Sends an idempotent request to the CDC and returns the reply that belongs to it.

@@ -17,7 +17,9 @@ pub(super) fn subject(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::ReadLink { inode }
         | ShardQuery::GetXattr { inode, .. }
         | ShardQuery::ListXattrs { inode } => Some(*inode),
-        ShardQuery::Extents { file, .. } | ShardQuery::TestLock { file, .. } => Some(*file),
+        ShardQuery::Extents { file, .. }
+        | ShardQuery::TestLock { file, .. }
+        | ShardQuery::Owners { file } => Some(*file),
         ShardQuery::VisitTransients { .. }
         | ShardQuery::VisitDirectories { .. }
         | ShardQuery::VisitFiles { .. }

@@ -152,6 +152,7 @@ pub(super) async fn run(
 pub(super) fn source_quality(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
     match block.state {
         BlockState::Stored => {}
+        BlockState::Damaged => return SourceQuality::LastResort,
         BlockState::Pending | BlockState::Missing => return SourceQuality::Gone,
     }
     let map = inner.cluster.map();

@@ -334,6 +334,7 @@ impl FileSource {
             } else {
                 reloads += 1;
                 if reloads > RELOADS_MAX {
+                    Box::pin(inner.reports.wait_until_sent()).await;
                     return Err(self.damaged(pages.start));
                 }
             }

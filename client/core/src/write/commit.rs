@@ -20,7 +20,7 @@ const PAGE: u64 = PAGE_BYTES as u64;
 /// A writer with the turn meets a conflict only if it has lost the turn meanwhile.
 const CONFLICTS_MAX: u32 = 8;
 /// Attributes of a transient file whose content moves into another file.
-const NO_ATTRIBUTES: NewAttributes = NewAttributes {
+pub(super) const NO_ATTRIBUTES: NewAttributes = NewAttributes {
     mode: 0o600,
     uid: 0,
     gid: 0,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_erasure::{Codec, CodingError};
-use eggs_proto::{BlockSum, Checksum, ExtentLayout, PolicySet, StorageClass};
+use eggs_proto::{BlockSum, Checksum, ExtentLayout, ExtentPlan, StorageClass};
 use eggs_rpc::Payload;
 
 use super::chunk_pool::{CHUNK_BYTES, Chunk, ChunkPool};
@@ -28,14 +28,13 @@ pub(super) struct EncodedExtent {
     pub(super) checksums: Vec<Checksum>,
 }
 
-/// Lays out the bytes as the policies say, and adds parity.
+/// Lays out the bytes as the plan says, and adds parity.
 pub(super) fn encode(
     bytes: &ChunkRope,
-    policies: &PolicySet,
+    plan: ExtentPlan,
     chunks: &Arc<ChunkPool>,
 ) -> Result<EncodedExtent, CodingError> {
     let size = bytes.len() as u64;
-    let plan = policies.plan(size);
     let layout = ExtentLayout::for_size(size, plan.scheme, plan.stripe_bytes);
     let (blocks, checksums) = if plan.scheme.data == 1 {
         copies(bytes, &layout)
@@ -169,7 +168,7 @@ fn zeros(mut count: usize) -> impl Iterator<Item = Bytes> {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::Scheme;
+    use eggs_proto::{PolicySet, Scheme};
 
     use super::*;
 
@@ -244,7 +243,7 @@ mod tests {
     fn copies_of_one_block_share_their_memory_and_data_is_not_copied() {
         let chunks = ChunkPool::new(0);
         let rope = ChunkRope::from(noise(10_000));
-        let encoded = encode(&rope, &PolicySet::default(), &chunks).unwrap();
+        let encoded = encode(&rope, PolicySet::default().plan(10_000), &chunks).unwrap();
         assert_eq!(encoded.blocks.len(), 5);
         let mut padded = noise(10_000);
         padded.resize(12_288, 0);
@@ -255,7 +254,7 @@ mod tests {
             assert_eq!(first(block), rope.chunks()[0].as_ptr());
         }
         let large = ChunkRope::from(noise(3 << 20));
-        let encoded = encode(&large, &PolicySet::default(), &chunks).unwrap();
+        let encoded = encode(&large, PolicySet::default().plan(3 << 20), &chunks).unwrap();
         assert_eq!(first(&encoded.blocks[0]), large.chunks()[0].as_ptr());
     }
 }

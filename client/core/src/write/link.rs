@@ -13,7 +13,7 @@ use crate::error::ClientError;
 pub struct Linked {
     /// The inode of the file.
     pub inode: InodeId,
-    /// When the file was linked, in log time of its shard.
+    /// When the file was linked.
     pub created: Time,
 }
 

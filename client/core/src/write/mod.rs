@@ -13,12 +13,14 @@
 
 mod chunk_pool;
 mod commit;
+mod convert;
 mod draft;
 mod encode;
 mod exclusions;
 mod inode_pool;
 mod link;
 mod piece;
+mod refill;
 mod rope;
 mod share;
 mod spare_domains;

@@ -6,9 +6,10 @@
 use std::ops::Range;
 
 use eggs_proto::shard::{ShareExtents, SharedExtents};
-use eggs_proto::{Extent, ExtentBody, InvalidArgument, PAGE_BYTES, Refusal};
+use eggs_proto::{Extent, ExtentBody, InvalidArgument, PAGE_BYTES, PolicySet, Refusal};
 
 use super::writer::FileWriter;
+use crate::convert::ClassDomains;
 use crate::error::ClientError;
 use crate::raw::shard::unexpected;
 use crate::read::FileReader;
@@ -21,22 +22,51 @@ pub(super) const FULL_PART: u64 = 4;
 /// Number of bytes to copy at once.
 const COPY_BYTES: u64 = 4 << 20;
 
+/// Which extents a writer may share.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SharedKinds {
+    /// Those with the scheme and class that the writer would give them.
+    Conforming,
+    Any,
+}
+
 impl FileWriter {
     /// Appends the bytes `range` of an open file.
     ///
-    /// Shares large extents instead of copying them if both files are on one shard and this file
-    /// has whole pages so far. Fails with `Invalid` if the range exceeds the file.
+    /// The bytes follow the policies of this file's directory. Large extents that do so already are
+    /// shared instead of copied, if both files are on one shard and this file has whole pages so
+    /// far. Fails with `Invalid` if the range exceeds the file.
     pub async fn append_from(
         &mut self,
         from: &FileReader,
         range: Range<u64>,
+    ) -> Result<(), ClientError> {
+        self.append_range(from, range, SharedKinds::Conforming)
+            .await
+    }
+
+    /// Like [`FileWriter::append_from`], for the unchanged bytes of the file that gets this content
+    /// as its next version. They keep their scheme and class, so that a small edit stays cheap.
+    pub async fn keep_from(
+        &mut self,
+        from: &FileReader,
+        range: Range<u64>,
+    ) -> Result<(), ClientError> {
+        self.append_range(from, range, SharedKinds::Any).await
+    }
+
+    async fn append_range(
+        &mut self,
+        from: &FileReader,
+        range: Range<u64>,
+        kinds: SharedKinds,
     ) -> Result<(), ClientError> {
         if range.end > from.size() {
             return Err(Refusal::Invalid(InvalidArgument::Range).into());
         }
         let mut at = range.start;
         while at < range.end {
-            let shareable = self.shareable(from, at..range.end).await?;
+            let shareable = self.shareable(from, at..range.end, kinds).await?;
             let shared = self.share(from, shareable).await?;
             if shared > at {
                 at = shared;
@@ -63,15 +93,21 @@ impl FileWriter {
         &mut self,
         from: &FileReader,
         range: Range<u64>,
+        kinds: SharedKinds,
     ) -> Result<Range<u64>, ClientError> {
         let mut end = range.start;
         let aligned = self.len() % PAGE == 0;
         if !aligned || from.inode().shard() != self.shard {
             return Ok(range.start..end);
         }
-        let full = self.policies().await?.extent_bytes_max();
+        let policies = self.policies().await?;
+        let (full, mut domains) = (policies.extent_bytes_max(), None);
         while end < range.end {
             let extent = from.extent_at(end).await?;
+            let count = || *domains.get_or_insert_with(|| ClassDomains::of(&self.client.map()));
+            if kinds == SharedKinds::Conforming && !conforms(&extent, &policies, count) {
+                break;
+            }
             match shared_part(&extent, end..range.end, full) {
                 0 => break,
                 part => end += part,
@@ -117,6 +153,16 @@ impl FileWriter {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Returns true if a writer would store an extent with the same scheme and class. Counting the
+/// domains reads the whole cluster map, so it happens only if the class differs.
+fn conforms(extent: &Extent, policies: &PolicySet, domains: impl FnOnce() -> ClassDomains) -> bool {
+    let ExtentBody::Blocks { class, layout, .. } = &extent.body else {
+        return false;
+    };
+    let plan = policies.plan(extent.size);
+    layout.scheme == plan.scheme && (*class == plan.class || *class == domains().adapt(plan).class)
 }
 
 /// Returns how many bytes of the extent to share if `rest` follows; 0 if copying is better.

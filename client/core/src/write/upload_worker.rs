@@ -190,10 +190,11 @@ impl UploadWorker {
         policies: Arc<PolicySet>,
     ) -> Result<EncodedExtent, ClientError> {
         let chunks = self.plan.client.inner.chunks.clone();
+        let plan = policies.plan(bytes.len() as u64);
         let encoded = if bytes.len() < ENCODE_ELSEWHERE {
-            encode(&bytes, &policies, &chunks)
+            encode(&bytes, plan, &chunks)
         } else {
-            let work = tokio::task::spawn_blocking(move || encode(&bytes, &policies, &chunks));
+            let work = tokio::task::spawn_blocking(move || encode(&bytes, plan, &chunks));
             work.await.map_err(|_| shutting_down())?
         };
         encoded.map_err(|_| Refusal::BadPolicy(BadPolicyWire::Scheme).into())

@@ -14,6 +14,7 @@ mod appending;
 mod blocking;
 mod cache;
 mod content;
+mod converting;
 mod documented;
 mod failures;
 mod healing;

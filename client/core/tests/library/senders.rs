@@ -69,6 +69,10 @@ const CHANGES: &[(&str, Sender)] = &[
     ("SettleTrees", SHARD),
     ("AdvanceTime", COLLECTOR),
     ("AssignToHdd", COLLECTOR),
+    ("MarkBlocks", Library("damage/verify.rs")),
+    ("ConvertExtent", Library("write/convert.rs")),
+    ("RelinkExtent", Library("write/refill.rs")),
+    ("DiscardUnnamed", Other("`eggscli meta sweep`")),
     ("SetLocks", Library("namespace/locks.rs")),
     ("Commit", Library("write/commit.rs")),
     ("SaveDraft", Library("write/draft.rs")),
@@ -93,7 +97,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("VisitDirectories", COLLECTOR),
     ("VisitFiles", COLLECTOR),
     ("VisitGarbage", COLLECTOR),
-    ("FilesOnService", COLLECTOR),
+    ("FilesOnService", Library("damage/search.rs")),
     ("Usage", Library("namespace/statistics.rs")),
     ("Walk", Library("namespace/lookup.rs")),
     ("GetXattr", Library("namespace/xattr.rs")),
@@ -102,6 +106,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("Tree", Library("namespace/tree.rs")),
     ("AuditTrees", Library("fsck/audit_pass.rs")),
     ("TestLock", Library("namespace/locks.rs")),
+    ("Owners", Library("damage/search.rs")),
     ("DirectoryAtLevel", Library("namespace/directory.rs")),
 ];
 

@@ -74,10 +74,7 @@ impl Shards {
             now: now(),
         };
         let command = prepare(shard, &*store, &context, change).unwrap()?;
-        let header = CommandHeader {
-            now: now(),
-            request,
-        };
+        let header = CommandHeader::at(now(), request);
         let body = encode(&command);
         let commands = vec![Command { header, body }];
         let machine = ShardMachine { shard };

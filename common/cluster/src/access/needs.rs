@@ -155,6 +155,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         | Q::VisitDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
+        | Q::Owners { .. }
         | Q::FilesOnService { .. }
         | Q::Usage
         | Q::Audit { .. }
@@ -296,6 +297,10 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
+        | C::RelinkExtent(_)
+        | C::DiscardUnnamed(_)
+        | C::MarkBlocks(_)
+        | C::ConvertExtent(_)
         | C::SettleReferences(_) => vec![Unrestricted],
     }
 }
@@ -345,14 +350,20 @@ pub const fn permits_registry(request: &RegistryRequest) -> bool {
         | RegistryRequest::RateShare { .. } => true,
         RegistryRequest::Keys
         | RegistryRequest::RegisterNode { .. }
+        | RegistryRequest::ClaimLocation { .. }
+        | RegistryRequest::Reviews
+        | RegistryRequest::Reviewed { .. }
         | RegistryRequest::Heartbeat { .. }
         | RegistryRequest::SetServiceState { .. }
         | RegistryRequest::Health
+        | RegistryRequest::Clock { .. }
         | RegistryRequest::Claim { .. }
         | RegistryRequest::Members { .. }
         | RegistryRequest::Retire { .. }
         | RegistryRequest::Space { .. }
         | RegistryRequest::Pace { .. }
+        | RegistryRequest::Describe { .. }
+        | RegistryRequest::Activity { .. }
         | RegistryRequest::Disks
         | RegistryRequest::Succeed { .. }
         | RegistryRequest::Confirm { .. }
@@ -366,8 +377,15 @@ pub const fn permits_registry(request: &RegistryRequest) -> bool {
         | RegistryRequest::Identities
         | RegistryRequest::IssueIdentity { .. }
         | RegistryRequest::Settings
+        | RegistryRequest::LastKnown
+        | RegistryRequest::NoteRecovery { .. }
+        | RegistryRequest::LostProcesses
         | RegistryRequest::ChangeSetting { .. }
         | RegistryRequest::Work
+        | RegistryRequest::Data
+        | RegistryRequest::NoteData { .. }
+        | RegistryRequest::ReportReplicas { .. }
+        | RegistryRequest::Position { .. }
         | RegistryRequest::ReportWork { .. }
         | RegistryRequest::RevokeIdentity { .. } => false,
     }
@@ -387,6 +405,9 @@ pub const fn permits_block(request: &BlockRequest) -> bool {
         | BlockRequest::Check { .. }
         | BlockRequest::List { .. }
         | BlockRequest::Locate { .. }
+        | BlockRequest::Describe { .. }
+        | BlockRequest::StoreForwards { .. }
+        | BlockRequest::ReadForwards { .. }
         | BlockRequest::Damaged { .. } => false,
     }
 }

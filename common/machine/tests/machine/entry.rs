@@ -35,10 +35,7 @@ fn command(now: u64, sequence: Option<u64>, body: u8) -> Command {
         sequence,
     });
     Command {
-        header: CommandHeader {
-            now: Time(now),
-            request,
-        },
+        header: CommandHeader::at(Time(now), request),
         body: vec![body],
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::cdc::EntryName;
 use crate::shard::SnapshotKey;
 use crate::tree::{TreeReport, TreeTotals};
-use crate::{BlockId, BlockServiceId, InodeId, Name, ShardId, Time, TransactionId};
+use crate::{BlockId, BlockServiceId, InodeId, Name, ReferenceId, ShardId, Time, TransactionId};
 
 /// Kind of damage. Programs may rely on the names. The position of a variant is its number in
 /// messages.
@@ -72,7 +72,7 @@ pub enum FindingCode {
     LockLeaked,
     /// A directory is barred for a transaction that has ended.
     BarLeaked,
-    /// The coordinator's parents do not lead to the root.
+    /// Names of directories, or the coordinator's parents, do not lead to the root.
     ParentsLoop,
     /// The coordinator has wrong counts of transactions.
     CoordinatorCounters,
@@ -320,6 +320,11 @@ pub enum RepairStep {
         /// The transaction.
         transaction: TransactionId,
     },
+    /// Takes back the removal of a directory that has neither a name nor a snapshot.
+    Revive {
+        /// The directory.
+        dir: InodeId,
+    },
 }
 
 /// Rebuilds derived data of one shard, or adds a missing name.
@@ -412,6 +417,37 @@ pub enum ShardRepair {
         /// The name in it.
         name: Name,
     },
+    /// Ends a name or snapshot that owns an inode and must not. Destroys no inode. → `Done`
+    EndName {
+        /// The name or snapshot.
+        owner: OwnerKey,
+        /// Its inode.
+        inode: InodeId,
+        /// What has happened to the inode.
+        end: NameEnd,
+    },
+    /// Sets the [future dates](crate::clock::FutureDates) of an inode to the present. → `Done`
+    InodeDates {
+        /// The inode.
+        inode: InodeId,
+    },
+    /// Moves the future dates of a name and its old versions to the present, and keeps their order.
+    /// A name with many versions takes several requests. → `Progress`
+    NameDates {
+        /// The directory.
+        dir: InodeId,
+        /// The name in it.
+        name: Name,
+    },
+    /// Replaces the references to a file with names in several directories. → `Done`
+    References {
+        /// The file.
+        file: InodeId,
+        /// The number of its references. Refused with `Changed` if it has another number.
+        known: u32,
+        /// The names on other shards that have a reference, in order of these.
+        foreign: Vec<ForeignName>,
+    },
 }
 
 impl ShardRepair {
@@ -423,11 +459,14 @@ impl ShardRepair {
             | Self::Adopt { dir, .. }
             | Self::ForgetReport { dir, .. }
             | Self::ReportAgain { dir }
-            | Self::Carry { dir, .. } => dir.shard(),
-            Self::GoOn { inode } => inode.shard(),
+            | Self::Carry { dir, .. }
+            | Self::NameDates { dir, .. } => dir.shard(),
+            Self::GoOn { inode } | Self::InodeDates { inode } => inode.shard(),
+            Self::EndName { owner, .. } => owner.dir().shard(),
             Self::File { file }
             | Self::ServiceIndex { file, .. }
             | Self::DeadlineIndex { file, .. }
+            | Self::References { file, .. }
             | Self::Owners { file, .. } => file.shard(),
             Self::Recount { shard, .. } => *shard,
         }
@@ -453,9 +492,31 @@ impl ShardRepair {
             | Self::Adopt { .. }
             | Self::ForgetReport { .. }
             | Self::ReportAgain { .. }
-            | Self::Carry { .. } => None,
+            | Self::References { .. }
+            | Self::EndName { .. }
+            | Self::Carry { .. }
+            | Self::InodeDates { .. }
+            | Self::NameDates { .. } => None,
         }
     }
+}
+
+/// A name or snapshot on another shard than its file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ForeignName {
+    /// Its reference.
+    pub reference: ReferenceId,
+    /// False for a snapshot.
+    pub is_current: bool,
+}
+
+/// Why a repair ends a name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum NameEnd {
+    /// The inode has another name, or is gone. A snapshot remains that does not own it.
+    Moved,
+    /// The inode is a removed directory. A snapshot remains that owns it.
+    Removed,
 }
 
 /// Where a recount starts.
@@ -517,6 +578,8 @@ pub struct Claim {
     pub collecting: bool,
     /// The transaction that has locked the name.
     pub lock: Option<TransactionId>,
+    /// Its reference, if the inode is a file of another shard with names in several directories.
+    pub reference: Option<ReferenceId>,
 }
 
 impl Claim {

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::forward::ExtentForward;
 use crate::{BlockFacts, BlockId, BlockServiceId, Checksum, InodeId, MacTag, Time};
 
 /// A request to an `eggsblocks` process.
@@ -93,6 +94,27 @@ pub enum BlockRequest {
         service: BlockServiceId,
         /// At most [`LOCATE_BLOCKS_MAX`](crate::LOCATE_BLOCKS_MAX).
         blocks: Vec<BlockId>,
+    },
+    /// The checksums that blocks were written with, unverified. Servers only. → `Described`
+    Describe {
+        /// The service.
+        service: BlockServiceId,
+        /// At most [`DESCRIBE_BLOCKS_MAX`](crate::DESCRIBE_BLOCKS_MAX).
+        blocks: Vec<BlockId>,
+    },
+    /// Stores forwards durably. Servers only. → `Noted`
+    StoreForwards {
+        /// The service.
+        service: BlockServiceId,
+        /// At most 4 MiB of them.
+        forwards: Vec<ExtentForward>,
+    },
+    /// Reads a part of the stored forwards. Servers only. → `Forwards`
+    ReadForwards {
+        /// The service.
+        service: BlockServiceId,
+        /// 0 at first, and then what the last reply says.
+        from: u64,
     },
 }
 
@@ -219,7 +241,7 @@ pub enum BlockReply {
         /// Whether there may be more.
         more: bool,
     },
-    /// The service received the report.
+    /// The service received the report, or has stored the forwards.
     Noted,
     /// Blocks to heal, at most [`LIST_ENTRIES_MAX`](crate::LIST_ENTRIES_MAX). More may follow when
     /// these are healed.
@@ -231,6 +253,18 @@ pub enum BlockReply {
     Positions {
         /// One for each block of the request; 0 if the service cannot open the block.
         positions: Vec<u64>,
+    },
+    /// Checksums over whole blocks.
+    Described {
+        /// One for each block of the request; `None` if the service cannot read its footer.
+        checksums: Vec<Option<Checksum>>,
+    },
+    /// A part of the stored forwards.
+    Forwards {
+        /// The forwards, oldest first.
+        forwards: Vec<ExtentForward>,
+        /// Where the next part begins; `None` at the end.
+        next: Option<u64>,
     },
 }
 

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use bytes::Bytes;
 
 use crate::image::{PieceId, StateKey, TableDigest};
+use crate::recovery::{ProcessSurvey, RecoveryStep};
 use crate::registry::SpaceReport;
 use crate::{GroupId, NodeId};
 
@@ -89,6 +90,8 @@ pub enum MetaRequest {
     },
     /// How much space this process has for metadata. → `Space`
     Space,
+    /// A step of a recovery from the loss of a quorum.
+    Recovery(RecoveryStep),
 }
 
 /// Longest time for which the coordinator may be held, in milliseconds.
@@ -260,6 +263,8 @@ pub enum MetaReply {
     Digest(Option<StateDigest>),
     /// How the disk is.
     Space(SpaceReport),
+    /// What a process has for a recovery.
+    Survey(ProcessSurvey),
 }
 
 /// Why a step has to wait.

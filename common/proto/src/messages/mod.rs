@@ -7,7 +7,9 @@ pub mod audit;
 pub mod block;
 pub mod cdc;
 pub mod meta;
+pub mod recovery;
 pub mod registry;
+pub mod replicas;
 pub mod shard;
 pub mod tree;
 

@@ -2,8 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::activity::{ActivityReport, ProcessDescription};
+use crate::clock::{ClockSample, ClockSkew};
+use crate::damage::{DataNews, DataStatus};
 use crate::hello::RenewedIdentity;
+use crate::location::{ClaimVerdicts, DiskReview, LocationClaim, ReviewProgress};
 use crate::meta::GroupMembers;
+use crate::recovery::{LastKnown, LostProcess, RecoveryPlan};
+use crate::replicas::{ReplicaReport, StorePosition};
 use crate::settings::{ClusterSettings, RateLimits, SettingChange};
 use crate::upgrade::{Admission, ProgramVersion, UpgradeStatus};
 use crate::work::{WorkKind, WorkProgress, WorkStatus};
@@ -241,6 +247,76 @@ pub enum RegistryRequest {
         /// The rates that it used lately; `None` where its share held it back.
         demand: RateLimits,
     },
+    /// Servers only: where a process runs. `NotFound` until it has registered. → `Done`
+    Describe {
+        /// Names the change.
+        id: RequestId,
+        /// The process.
+        node: NodeId,
+        /// Its host and its drives.
+        description: ProcessDescription,
+    },
+    /// Servers only: what a process has served lately. The leader sums the reports in memory.
+    /// `NotFound` until the process is described. → `Done`
+    Activity {
+        /// The process.
+        node: NodeId,
+        /// Its traffic, latencies and clients.
+        report: ActivityReport,
+    },
+    /// Servers only: the condition of the replicas of a process. It replaces the last report. →
+    /// `Done`
+    ReportReplicas {
+        /// The process.
+        node: NodeId,
+        /// Its report.
+        report: ReplicaReport,
+    },
+    /// Servers only: the last position that a process has reported. → `Position`
+    Position {
+        /// The process.
+        node: NodeId,
+    },
+    /// Servers only: a process asks to act under its name and to serve its disks, before it
+    /// registers and every few seconds afterwards. → `Verdicts`
+    ClaimLocation {
+        /// Names the change.
+        id: RequestId,
+        /// The process and its disks.
+        claim: LocationClaim,
+    },
+    /// The first disks under review. → `Reviews`
+    Reviews,
+    /// Servers only: a collector has reviewed some shards. A repeat is fine. → `Done`
+    Reviewed {
+        /// The disk and the shards.
+        progress: ReviewProgress,
+    },
+    /// What the asked process knows, with or without a leader. → `LastKnown`
+    LastKnown,
+    /// A recovery has founded groups anew. For servers only. → `Done`
+    NoteRecovery {
+        /// Identifies the change.
+        id: RequestId,
+        /// What it has done.
+        plan: RecoveryPlan,
+    },
+    /// The processes that a recovery has left out and that are not replaced yet. → `LostProcesses`
+    LostProcesses,
+    /// The numbers of damaged files, and the time of the last scrub. → `Data`
+    Data,
+    /// Servers only: news about the data. → `Done`
+    NoteData {
+        /// Names the change.
+        id: RequestId,
+        /// The news.
+        news: DataNews,
+    },
+    /// The wall clock of the replica that gets the request. It needs no leader. → `Clock`
+    Clock {
+        /// Servers only: the sender, and the error of its own clock, if it has one.
+        report: Option<(NodeId, Option<ClockSkew>)>,
+    },
 }
 
 /// Most ways to store blocks that are told at once: more than the policies of any cluster use.
@@ -476,6 +552,25 @@ pub enum RegistryReply {
     Work(Vec<WorkStatus>),
     /// The rates that a client may use.
     RateShare(RateLimits),
+    /// How far the log store of a process had got, if the registry knows.
+    Position(Option<StorePosition>),
+    /// Whether a process and its disks may act under their names.
+    Verdicts(ClaimVerdicts),
+    /// Disks under review, in order of their names.
+    Reviews(Vec<DiskReview>),
+    /// What one process knows.
+    LastKnown(LastKnown),
+    /// Lost processes, in order.
+    LostProcesses(Vec<LostProcess>),
+    /// The health of the data.
+    Data(DataStatus),
+    /// The clock of one replica, and the processes that have reported a wrong clock to it.
+    Clock {
+        /// The clock.
+        sample: ClockSample,
+        /// Empty in the answer to a report.
+        skewed: Vec<(NodeId, ClockSkew)>,
+    },
 }
 
 variants! {
@@ -494,6 +589,12 @@ variants! {
     Settings(ClusterSettings)
     Work(Vec<WorkStatus>)
     RateShare(RateLimits)
+    Data(DataStatus)
+    LastKnown(LastKnown)
+    LostProcesses(Vec<LostProcess>)
+    Position(Option<StorePosition>)
+    Verdicts(ClaimVerdicts)
+    Reviews(Vec<DiskReview>)
 }
 
 /// A newer map than the caller has.

@@ -75,6 +75,9 @@ fn repairs() {
         ShardRepair[
             Directory, File, ServiceIndex, DeadlineIndex, Owners, Parent, Adopt, Recount, GoOn,
             ForgetReport, ReportAgain, Carry,
+            EndName,
+            InodeDates, NameDates,
+            References,
         ],
         [
             ShardRepair::Directory { dir: DIR },
@@ -92,6 +95,21 @@ fn repairs() {
             ShardRepair::ForgetReport { dir: DIR, child: FILE },
             ShardRepair::ReportAgain { dir: DIR },
             ShardRepair::Carry { dir: DIR, name: name() },
+            ShardRepair::EndName {
+                owner: OwnerKey::Current { name: entry(), created: Time(1) },
+                inode: FILE,
+                end: eggs_proto::audit::NameEnd::Removed,
+            },
+            ShardRepair::InodeDates { inode: FILE },
+            ShardRepair::NameDates { dir: DIR, name: name() },
+            ShardRepair::References {
+                file: FILE,
+                known: 2,
+                foreign: vec![eggs_proto::audit::ForeignName {
+                    reference: eggs_proto::ReferenceId(3),
+                    is_current: true,
+                }],
+            },
         ],
         expect![[r#"
             Directory 008184808080808004
@@ -117,13 +135,16 @@ fn repairs() {
         "#]]
     );
     pin!(
-        RepairStep[Shard, Parent, Adopt, Unlock, Unbar],
+        RepairStep[Shard, Parent, Adopt, Unlock, Unbar,
+            Revive,
+        ],
         [
             RepairStep::Shard(ShardRepair::File { file: FILE }),
             RepairStep::Parent { dir: DIR, known: None, parent: Some(DIR) },
             RepairStep::Adopt { inode: FILE, parent: None, known: Some(DIR) },
             RepairStep::Unlock { name: entry(), transaction: TRANSACTION },
             RepairStep::Unbar { dir: DIR, transaction: TRANSACTION },
+            RepairStep::Revive { dir: DIR },
         ],
         expect![[r#"
             Shard 00018186808080808008
@@ -173,6 +194,7 @@ fn pages() {
         owned: true,
         collecting: false,
         lock: Some(TRANSACTION),
+        reference: None,
     };
     let finding = Finding::new(FindingCode::BlockTwice, "x").of_inode(FILE);
     let finding = finding

@@ -28,12 +28,13 @@ fn files_and_policies() {
         "#]]
     );
     pin!(
-        BlockState[Pending, Stored, Missing],
-        [BlockState::Pending, BlockState::Stored, BlockState::Missing],
+        BlockState[Pending, Stored, Missing, Damaged],
+        [BlockState::Pending, BlockState::Stored, BlockState::Missing, BlockState::Damaged],
         expect![[r#"
             Pending 00
             Stored 01
             Missing 02
+            Damaged 03
         "#]]
     );
     pin!(

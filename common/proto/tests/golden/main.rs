@@ -30,7 +30,11 @@ macro_rules! pin {
 
 mod audit;
 mod basics;
+mod damage;
+mod identities;
 mod kernel_codec;
+mod locations;
+mod recovery;
 mod refusals;
 mod servers;
 mod settings;

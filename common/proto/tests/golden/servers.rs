@@ -1,5 +1,6 @@
 //! Messages of the other servers.
 
+use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
 use eggs_proto::audit::{CdcAuditPage, RunningTransaction};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus, EntryName};
@@ -19,6 +20,7 @@ use eggs_proto::upgrade::{Admission, ProcessVersion, ProgramVersion, UpgradeStat
 use eggs_proto::*;
 use expect_test::expect;
 
+use crate::locations;
 use crate::settings::{RATES, WORK, all_settings};
 use crate::values::{
     BLOCK, DIR, FACTS, FILE, ID, NEW, SERVICE, TAG, TRANSACTION, name, snapshot_key,
@@ -97,7 +99,7 @@ fn cdc() {
 fn blocks() {
     let (service, block) = (SERVICE, BLOCK);
     pin!(
-        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, ReadKnown, Locate],
+        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, ReadKnown, Locate, Describe, StoreForwards, ReadForwards],
         [
             BlockRequest::Write { facts: FACTS, expiry: Time(1), certificate: TAG },
             BlockRequest::Read { service, block, page: 1, pages: 2 },
@@ -108,6 +110,9 @@ fn blocks() {
             BlockRequest::Damaged { service },
             BlockRequest::ReadKnown { service, block, checksum: Checksum(11), page: 1, pages: 2 },
             BlockRequest::Locate { service, blocks: vec![block] },
+            BlockRequest::Describe { service, blocks: vec![block] },
+            BlockRequest::StoreForwards { service, forwards: vec![crate::values::forward()] },
+            BlockRequest::ReadForwards { service, from: 1 },
         ],
         expect![[r#"
             Write 00090a80200b0108080808080808080808080808080808
@@ -122,7 +127,7 @@ fn blocks() {
         "#]]
     );
     pin!(
-        BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions],
+        BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions, Described, Forwards],
         [
             BlockReply::Written { proof: TAG },
             BlockReply::Pages { checksums: vec![Checksum(1)] },
@@ -132,6 +137,8 @@ fn blocks() {
             BlockReply::Noted,
             BlockReply::Damaged { blocks: vec![DamagedBlock { service, block, file: FILE, offset: 1 }] },
             BlockReply::Positions { positions: vec![1] },
+            BlockReply::Described { checksums: vec![Some(Checksum(1)), None] },
+            BlockReply::Forwards { forwards: vec![crate::values::forward()], next: Some(1) },
         ],
         expect![[r#"
             Written 0008080808080808080808080808080808
@@ -199,6 +206,17 @@ fn program() -> ProgramVersion {
     }
 }
 
+const SKEW: clock::ClockSkew = clock::ClockSkew { ahead_ms: -1 };
+
+fn replica_report(node: NodeId) -> eggs_proto::replicas::ReplicaReport {
+    use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, StorePosition, TroubleKind};
+    let (group, kind) = (GroupId(3), TroubleKind::Lags);
+    ReplicaReport {
+        position: Some(StorePosition { run: 1, batch: 2 }),
+        troubles: vec![ReplicaTrouble { group, node, kind }],
+    }
+}
+
 fn members() -> GroupMembers {
     GroupMembers {
         group: GroupId(1),
@@ -215,6 +233,7 @@ fn replicas() {
         MetaRequest[
             Replicas, Transfer, Change, Standing, Hold, Pin, Piece, Unpin, Restore, Digest, DigestOf,
             Space,
+            Recovery,
         ],
         [
             MetaRequest::Replicas { group: Some(group) },
@@ -234,6 +253,7 @@ fn replicas() {
             MetaRequest::Digest { group, id: 3 },
             MetaRequest::DigestOf { group, id: 3 },
             MetaRequest::Space,
+            MetaRequest::Recovery(eggs_proto::recovery::RecoveryStep::Survey),
         ],
         expect![[r#"
             Replicas 000101
@@ -314,7 +334,9 @@ fn replicas() {
         }],
     };
     pin!(
-        MetaReply[Done, Replicas, Waits, Standing, Pinned, Piece, Restoring, Digest, Space],
+        MetaReply[Done, Replicas, Waits, Standing, Pinned, Piece, Restoring, Digest, Space,
+            Survey,
+        ],
         [
             MetaReply::Done,
             MetaReply::Replicas(vec![info]),
@@ -332,6 +354,7 @@ fn replicas() {
                 tables: vec![TableDigest { table: 17, rows: 2, digest: 1 }],
             })),
             MetaReply::Space(SpaceReport::default()),
+            MetaReply::Survey(crate::recovery::survey()),
         ],
         expect![[r#"
             Done 00
@@ -404,50 +427,40 @@ fn identity() -> ClientIdentity {
     }
 }
 
-#[test]
-fn identities() {
-    pin!(
-        AccessRight[Read, Write],
-        [AccessRight::Read, AccessRight::Write],
-        expect![[r#"
-            Read 00
-            Write 01
-        "#]]
-    );
-    pin!(
-        RenewalRule[ByOperator, ByClient],
-        [RenewalRule::ByOperator, RenewalRule::ByClient],
-        expect![[r#"
-            ByOperator 00
-            ByClient 01
-        "#]]
-    );
-    pin!(
-        AdmissionVerdict[Accepted, Expired, Revoked, NotReady, Unsupported],
-        [
-            AdmissionVerdict::Accepted,
-            AdmissionVerdict::Expired,
-            AdmissionVerdict::Revoked,
-            AdmissionVerdict::NotReady,
-            AdmissionVerdict::Unsupported,
-        ],
-        expect![[r#"
-            Accepted 00
-            Expired 01
-            Revoked 02
-            NotReady 03
-            Unsupported 04
-        "#]]
-    );
-    pin!(
-        AccessProblem[Outside, User, Request],
-        [AccessProblem::Outside, AccessProblem::User(3), AccessProblem::Request],
-        expect![[r#"
-            Outside 00
-            User 0103
-            Request 02
-        "#]]
-    );
+fn description() -> ProcessDescription {
+    let device = DiskDevice {
+        directory: "d".into(),
+        device: "v".into(),
+        ..DiskDevice::default()
+    };
+    ProcessDescription {
+        host: "h".into(),
+        run: 1,
+        disks: vec![(SERVICE, device)],
+    }
+}
+
+fn activity() -> ActivityReport {
+    let traffic = Traffic {
+        read_bytes: 1,
+        written_bytes: 2,
+        reads: 3,
+        writes: 4,
+        others: 5,
+    };
+    let client = ClientName {
+        address: "a".into(),
+        program: "p".into(),
+        identity: None,
+    };
+    ActivityReport {
+        elapsed_ms: 10,
+        traffic,
+        queries: vec![6],
+        changes: Vec::new(),
+        clients: vec![(client, traffic)],
+        clients_total: 7,
+    }
 }
 
 #[test]
@@ -491,7 +504,12 @@ fn registry() {
             Map, Keys, RegisterNode, Heartbeat, SetServiceState, Health, Claim, Members, Retire,
             Space, Pace, Disks, Succeed, Confirm, Schemes, MetricsAddress, RootSchemes,
             SetQuota, Program, Upgrade, RaiseLevel, Identities, IssueIdentity, RevokeIdentity,
-            RenewIdentity, Settings, ChangeSetting, Work, ReportWork, RateShare,
+            RenewIdentity, Settings, ChangeSetting, Work, ReportWork, RateShare, Describe, Activity,
+            ReportReplicas, Position,
+            ClaimLocation, Reviews, Reviewed,
+            LastKnown, NoteRecovery, LostProcesses,
+            Data, NoteData,
+            Clock,
         ],
         [
             RegistryRequest::Map { known: Some(Epoch(1)) },
@@ -528,6 +546,19 @@ fn registry() {
             RegistryRequest::Work,
             RegistryRequest::ReportWork { node, progress: vec![(WORK.kind, WORK.progress)] },
             RegistryRequest::RateShare { client: 1, demand: RATES },
+            RegistryRequest::Describe { id: ID, node, description: description() },
+            RegistryRequest::Activity { node, report: activity() },
+            RegistryRequest::ReportReplicas { node, report: replica_report(node) },
+            RegistryRequest::Position { node },
+            RegistryRequest::ClaimLocation { id: ID, claim: locations::claim(node) },
+            RegistryRequest::Reviews,
+            RegistryRequest::Reviewed { progress: locations::progress() },
+            RegistryRequest::LastKnown,
+            RegistryRequest::NoteRecovery { id: crate::recovery::ID, plan: crate::recovery::plan() },
+            RegistryRequest::LostProcesses,
+            RegistryRequest::Data,
+            RegistryRequest::NoteData { id: ID, news: damage::DataNews::OtherPolicy },
+            RegistryRequest::Clock { report: Some((node, Some(SKEW))) },
         ],
         expect![[r#"
             Map 000101
@@ -560,6 +591,10 @@ fn registry() {
             Work 1b
             ReportWork 1c8180808030010206070108
             RateShare 1d0101010102
+            Describe 1e060781808080300168010109016401760000
+            Activity 1f81808080300a0102030405010600010161017000010203040507
+            Data 28
+            NoteData 29060704
         "#]]
     );
     let info = BlockServiceInfo {
@@ -623,6 +658,11 @@ fn registry() {
         RegistryReply[
             Done, Unchanged, Map, Keys, Health, Members, Disks, Succession, Admission, Upgrade,
             Identities, Issued, Renewed, Settings, Work, RateShare,
+            Position,
+            Verdicts, Reviews,
+            LastKnown, LostProcesses,
+            Data,
+            Clock,
         ],
         [
             RegistryReply::Done,
@@ -645,6 +685,16 @@ fn registry() {
             RegistryReply::Settings(all_settings()),
             RegistryReply::Work(vec![WORK]),
             RegistryReply::RateShare(RATES),
+            RegistryReply::Position(replica_report(node).position),
+            RegistryReply::Verdicts(locations::verdicts(node)),
+            RegistryReply::Reviews(vec![locations::review()]),
+            RegistryReply::LastKnown(crate::recovery::last_known()),
+            RegistryReply::LostProcesses(crate::recovery::plan().lost),
+            RegistryReply::Data(crate::damage::status()),
+            RegistryReply::Clock {
+                sample: clock::ClockSample { node, wall: Time(1), recorded: Time(2), voters: 3 },
+                skewed: vec![(node, SKEW)],
+            },
         ],
         expect![[r#"
             Done 00
@@ -663,6 +713,7 @@ fn registry() {
             Settings 0d010203010401017801010102018184808080808004
             Work 0e01020301040506070108
             RateShare 0f01010102
+            Data 15010203010181868080808080080104
         "#]]
     );
     pin!(

@@ -1,11 +1,12 @@
 //! Settings and background work.
 
 use eggs_proto::Time;
+use eggs_proto::conversion::*;
 use eggs_proto::settings::*;
 use eggs_proto::work::*;
 use expect_test::expect;
 
-use crate::values::DIR;
+use crate::values::{DIR, FILE};
 use crate::{bytes_of, hex};
 
 pub const RATES: RateLimits = RateLimits {
@@ -24,38 +25,55 @@ pub const WORK: WorkStatus = WorkStatus {
     },
 };
 
+const SCOPE: ConversionScope = ConversionScope {
+    dir: DIR,
+    file: Some(FILE),
+};
+
 pub fn all_settings() -> ClusterSettings {
     let setting = WorkSetting {
         paused_until: Time(3),
         bytes_per_second: Some(4),
     };
+    let conversion = ConversionRequest {
+        path: "/".into(),
+        requested: Time(5),
+        parts_left: [ConversionPart(6)].into(),
+    };
     ClusterSettings {
+        conversions: [(SCOPE, conversion)].into(),
         work: [(WORK.kind, setting)].into(),
         limits: [("x".into(), RATES)].into(),
         audited: [DIR].into(),
+        last_backup: Some(Time(7)),
     }
 }
 
 #[test]
 fn changes_of_settings() {
     pin!(
-        WorkKind[Repair, Balance, Scrub, Collect],
+        WorkKind[Repair, Balance, Scrub, Collect, Convert],
         WorkKind::ALL,
         expect![[r#"
             Repair 00
             Balance 01
             Scrub 02
             Collect 03
+            Convert 04
         "#]]
     );
     pin!(
-        SettingChange[Pause, Throttle, Limit, Watch, Unwatch],
+        SettingChange[Pause, Throttle, Limit, Watch, Unwatch, Convert, CancelConversion, Converted, NoteBackup],
         [
             SettingChange::Pause { kind: WORK.kind, ms: 3 },
             SettingChange::Throttle { kind: WORK.kind, bytes_per_second: Some(3) },
             SettingChange::Limit { identity: "x".into(), limits: RATES },
             SettingChange::Watch(DIR),
             SettingChange::Unwatch(DIR),
+            SettingChange::Convert { scope: SCOPE, path: "/".into() },
+            SettingChange::CancelConversion(SCOPE),
+            SettingChange::Converted { scope: SCOPE, requested: Time(3), parts: [ConversionPart(4)].into() },
+            SettingChange::NoteBackup,
         ],
         expect![[r#"
             Pause 000203
@@ -63,6 +81,10 @@ fn changes_of_settings() {
             Limit 02017801010102
             Watch 038184808080808004
             Unwatch 048184808080808004
+            Convert 058184808080808004018186808080808008012f
+            CancelConversion 068184808080808004018186808080808008
+            Converted 078184808080808004018186808080808008030104
+            NoteBackup 08
         "#]]
     );
 }

@@ -32,6 +32,7 @@ fn shard_replies() {
     let snapshot = Snapshot {
         key: snapshot_key(),
         removed: Time(1),
+        removed_steady: Time(1),
         inode: FILE,
         owned: true,
         collecting: false,
@@ -66,6 +67,7 @@ fn shard_replies() {
         physical_bytes: 5,
         garbage_blocks: 6,
         now: Time(7),
+        logged: Time(6),
         changed: FileTime(8),
     };
     let entry = ListEntry {
@@ -79,6 +81,7 @@ fn shard_replies() {
             Inodes, Garbage, Usage, Transient, Placed, Linked, Progress, DentryLocked, Walked,
             Started, Reserved, Xattr, Xattrs, Audit, Tree, TreesTaken, TreeAudit, Shared, Leased,
             Committed, LockConflict, Recall, Watched,
+            Owners,
         ],
         [
             ShardReply::Done,
@@ -91,7 +94,7 @@ fn shard_replies() {
             ShardReply::Snapshots { snapshots: vec![snapshot], more },
             ShardReply::Transients { transients: vec![transient], more, now: Time(1) },
             ShardReply::Inodes { inodes: vec![FILE], more },
-            ShardReply::Garbage { blocks: vec![garbage], more },
+            ShardReply::Garbage { blocks: vec![garbage], more, forwards: vec![(eggs_proto::BlockId(1), crate::values::forward())] },
             ShardReply::Usage(usage),
             ShardReply::Transient(NewTransient { file: FILE, cookie: COOKIE }),
             ShardReply::Placed(vec![placed]),
@@ -121,6 +124,7 @@ fn shard_replies() {
             ShardReply::LockConflict(Some(LOCK)),
             ShardReply::Recall(Some(RecallId(1))),
             ShardReply::Watched(Vec::new()),
+            ShardReply::Owners(shard::FileOwners { stage: shard::FileStage::Moved, dirs: vec![FILE] }),
         ],
         expect![[r#"
             Done 00
@@ -155,6 +159,7 @@ fn shard_replies() {
             LockConflict 1d0101020301
             Recall 1e0101
             Watched 1f00
+            Owners 2002018186808080808008
         "#]]
     );
 }

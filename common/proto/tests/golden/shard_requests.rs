@@ -6,17 +6,17 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     AbandonDirectory, AbandonedStep, AddExtent, AddHole, AddInline, AddName, AddReference,
     AdvanceTime, AssignToHdd, BeginCollect, BeginHeal, CertifyExtent, ClearPolicy, CollectSnapshot,
-    CommitContent, ContentChange, CreateDirectory, CreateFile, CreateSymlink, CreateTransient,
-    CreateWithExtent, DestroyTransient, DetachDirectory, DirectoryCursor, DirectoryOutcome,
-    DraftAccess, DraftFate, DraftTerms, DropReference, EndDraft, ErasedBlock, ExtentProofs,
-    FinishHeal, GarbageErased, HealTarget, KeepAlive, KeepOld, LastContent, LinkDirectory,
-    LockDentry, LockKind, LockPurpose, LockSpace, LockVersion, NewContent, NewExtent, Publish,
-    PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry, RemoveDirectory, RemoveXattr,
-    RenameDentry, RenewDraft, Replace, ReplaceBlocks, ReportReferences, ReportTrees, ReserveFiles,
-    ReserveName, RestoreDentry, ReviveDirectory, SaveDraft, ScrapForeign, ScrapTransient,
-    SetAttributes, SetLocks, SetPolicy, SetXattr, SettleAbandoned, SettleDirectory,
-    SettleReferences, SettleTrees, ShardChange, ShardQuery, ShareExtents, UndeleteFile, UnlinkFile,
-    WatchFiles,
+    CommitContent, ContentChange, ConvertExtent, CreateDirectory, CreateFile, CreateSymlink,
+    CreateTransient, CreateWithExtent, DestroyTransient, DetachDirectory, DirectoryCursor,
+    DirectoryOutcome, DraftAccess, DraftFate, DraftTerms, DropReference, EndDraft, ErasedBlock,
+    ExtentProofs, FinishHeal, GarbageErased, HealTarget, KeepAlive, KeepOld, LastContent,
+    LinkDirectory, LockDentry, LockKind, LockPurpose, LockSpace, LockVersion, NewContent,
+    NewExtent, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
+    RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, Replace, ReplaceBlocks,
+    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory,
+    SaveDraft, ScrapForeign, ScrapTransient, SetAttributes, SetLocks, SetPolicy, SetXattr,
+    SettleAbandoned, SettleDirectory, SettleReferences, SettleTrees, ShardChange, ShardQuery,
+    ShareExtents, UndeleteFile, UnlinkFile, WatchFiles,
 };
 use eggs_proto::tree::{FileWatch, TreeReport, TreeSums, TreeTotals};
 use eggs_proto::*;
@@ -40,6 +40,7 @@ fn shard_queries() {
             Lookup, Stat, List, ReadLink, Extents, Directory, Snapshots, VisitTransients,
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
             Audit, Tree, AuditTrees, DirectoryAtLevel, TestLock,
+            Owners,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -63,6 +64,7 @@ fn shard_queries() {
             ShardQuery::AuditTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 },
             ShardQuery::DirectoryAtLevel { dir: DIR, level: eggs_proto::FeatureLevel(2) },
             ShardQuery::TestLock { file: FILE, client: 1, wanted: LOCK },
+            ShardQuery::Owners { file: FILE },
         ],
         expect![[r#"
             Lookup 008184808080808004016e
@@ -86,6 +88,7 @@ fn shard_queries() {
             AuditTrees 1201018184808080808004818680808080800801
             DirectoryAtLevel 13818480808080800402
             TestLock 1481868080808080080101020301
+            Owners 158186808080808008
         "#]]
     );
 }
@@ -182,6 +185,9 @@ fn shard_changes() {
             Repair, ReportTrees, SettleTrees, AdvanceTime, BeginHeal, FinishHeal, ShareExtents,
             AddReference, DropReference, ReportReferences, SettleReferences, AssignToHdd,
             SetLocks, Commit, SaveDraft, RenewDraft, EndDraft, WatchFiles, SettleAbandoned,
+            ConvertExtent,
+            MarkBlocks,
+            RelinkExtent, DiscardUnnamed,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -216,7 +222,7 @@ fn shard_changes() {
             ShardChange::BeginCollect(BeginCollect { dir, key: key(), inode: FILE }),
             ShardChange::ScrapForeign(ScrapForeign { inode: FILE }),
             ShardChange::RemoveDirectory(RemoveDirectory { dir }),
-            ShardChange::GarbageErased(GarbageErased { erased }),
+            ShardChange::GarbageErased(GarbageErased { erased, forwarded: Some(eggs_proto::BlockId(1)) }),
             ShardChange::CreateDirectory(CreateDirectory { dir, parent: DIR, attributes: NEW, transaction }),
             ShardChange::AbandonDirectory(AbandonDirectory { dir, transaction }),
             ShardChange::LinkDirectory(LinkDirectory { parent: DIR, name: name(), dir, transaction }),
@@ -278,6 +284,19 @@ fn shard_changes() {
             ShardChange::SettleAbandoned(SettleAbandoned {
                 file, place: place(), step: AbandonedStep::Adopt,
             }),
+            ShardChange::ConvertExtent(ConvertExtent {
+                file, offset: 1, seen: vec![eggs_proto::BlockId(2)], dir, scratch: FILE, cookie,
+            }),
+            ShardChange::MarkBlocks(eggs_proto::shard::MarkBlocks {
+                file, offset: 1, damaged: vec![BLOCK], intact: Vec::new(),
+            }),
+            ShardChange::RelinkExtent(eggs_proto::shard::RelinkExtent {
+                file, offset: 1, seen: vec![eggs_proto::BlockId(2)],
+                content: eggs_proto::shard::FoundContent::Copy { scratch: FILE, cookie },
+            }),
+            ShardChange::DiscardUnnamed(eggs_proto::shard::DiscardUnnamed {
+                relinks: 1, blocks: vec![crate::values::FACTS],
+            }),
         ],
         expect![[r#"
             CreateTransient 008184808080808004a4030c0d011b000178
@@ -302,7 +321,7 @@ fn shard_changes() {
             BeginCollect 1381848080808080041b016e1c8186808080808008
             ScrapForeign 148186808080808008
             RemoveDirectory 158184808080808004
-            GarbageErased 16010a08080808080808080808080808080808
+            GarbageErased 16010a080808080808080808080808080808080101
             CreateDirectory 1781848080808080048184808080808004a4030c0d011b0005
             AbandonDirectory 18818480808080800405
             LinkDirectory 198184808080808004016e818480808080800405
@@ -338,6 +357,10 @@ fn shard_changes() {
             EndDraft 3781868080808080080400018184808080808004016e
             WatchFiles 380181848080808080048186808080808008
             SettleAbandoned 3981868080808080088184808080808004016e01
+            ConvertExtent 3a81868080808080080101028184808080808004818680808080800804
+            MarkBlocks 3b818680808080800801010a00
+            RelinkExtent 3c818680808080800801010201818680808080800804
+            DiscardUnnamed 3d0101090a80200b
         "#]]
     );
 }

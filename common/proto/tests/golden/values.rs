@@ -99,3 +99,23 @@ pub fn extent() -> Extent {
 pub fn xattr_name() -> XattrName {
     XattrName::new("u.x").expect("a good name")
 }
+
+pub fn forward() -> eggs_proto::forward::ExtentForward {
+    use eggs_proto::forward::{ExtentFingerprint, ExtentForward, ForwardCause, ForwardTarget};
+    let extent = |checksum| ExtentFingerprint {
+        layout: eggs_proto::ExtentLayout::for_size(1, eggs_proto::Scheme { data: 1, parity: 0 }, 1),
+        checksums: vec![eggs_proto::Checksum(checksum)],
+    };
+    ExtentForward {
+        files: vec![FILE],
+        cause: ForwardCause::Append,
+        from: extent(1),
+        start: 2,
+        size: 3,
+        to: ForwardTarget::Blocks {
+            class: eggs_proto::StorageClass::Flash,
+            extent: extent(4),
+            start: 5,
+        },
+    }
+}

@@ -153,6 +153,10 @@ impl ReadIndexes {
                 | PeerResponse::HasLeader
                 | PeerResponse::Probe(_)
                 | PeerResponse::Reclaimed
+                | PeerResponse::Installing
+                | PeerResponse::Prove(_)
+                | PeerResponse::Proven
+                | PeerResponse::Forked
                 | PeerResponse::Digest(_),
             )
             | Err(_) => Err(ReadError::NotLeader {

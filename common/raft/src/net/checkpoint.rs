@@ -1,24 +1,37 @@
 //! Sends a checkpoint to a follower that lags too far behind, and receives one.
+//!
+//! **Invariant:** a transfer has no time limit while its receiver answers. Each part may be
+//! repeated, so a lost connection does not begin the transfer again.
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_machine::Fault;
 use eggs_proto::{GroupId, NodeId};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
+use openraft::raft::SnapshotResponse;
 use tokio::sync::{Mutex, oneshot};
+use tokio::time::Instant;
 
 use super::wire::{self, CheckpointEnd, CheckpointPart, PeerRequest, PeerResponse};
 use crate::storage::blocking;
+use crate::storage::log::GroupLog;
 use crate::storage::state::{Checkpoint, ChunkWriter, GroupView, Raft, Snapshot, StateDb};
 use crate::types::{SnapshotMeta, TypeConfig, Vote};
 use crate::{Transport, TransportError};
 
-/// Time limit for sending one chunk.
-const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time limit for the installation.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(110);
+/// Time limit for one request.
+const PART_TIMEOUT: Duration = Duration::from_secs(10);
+/// The leader gives up a receiver that has been silent for this long.
+pub(crate) const RECEIVER_SILENCE: Duration = Duration::from_secs(60);
+/// The receiver answers after this time if the installation goes on.
+const INSTALL_POLL: Duration = Duration::from_secs(1);
+/// Pause before a part is repeated.
+const REPEAT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Why a checkpoint transfer failed.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +49,8 @@ pub(crate) struct CheckpointTarget {
     pub(crate) group: GroupId,
     pub(crate) peer: NodeId,
     pub(crate) transport: Arc<dyn Transport>,
+    /// The log of the sender.
+    pub(crate) log: GroupLog,
 }
 
 /// Sends the newest state of a group, chunk by chunk.
@@ -43,7 +58,7 @@ pub(crate) async fn send(
     to: &CheckpointTarget,
     state: Arc<StateDb>,
     vote: Vote,
-) -> Result<openraft::raft::SnapshotResponse<TypeConfig>, SendError> {
+) -> Result<SnapshotResponse<TypeConfig>, SendError> {
     let (meta_sender, meta) = oneshot::channel();
     let (chunk_sender, mut chunks) = blocking::channel::<Bytes>(2);
     let group = to.group;
@@ -61,7 +76,7 @@ pub(crate) async fn send(
             sequence,
             finish: None,
         };
-        match ask(to, part, chunk, CHUNK_TIMEOUT).await? {
+        match deliver(to, vote, part, chunk).await? {
             PeerResponse::CheckpointNext => sequence += 1,
             _ => return Err(SendError::Refused),
         }
@@ -82,37 +97,72 @@ pub(crate) async fn send(
         sequence,
         finish: Some(CheckpointEnd { vote, meta }),
     };
-    match ask(to, part, Bytes::new(), INSTALL_TIMEOUT).await? {
+    match deliver(to, vote, part, Bytes::new()).await? {
         PeerResponse::CheckpointDone(response) => Ok(response),
         _ => Err(SendError::Refused),
     }
 }
 
-async fn ask(
+/// Repeats a part until the receiver has decided on it.
+async fn deliver(
     to: &CheckpointTarget,
+    vote: Vote,
     part: CheckpointPart,
     chunk: Bytes,
-    timeout: Duration,
 ) -> Result<PeerResponse, SendError> {
+    let mut heard = Instant::now();
     let request = PeerRequest::Checkpoint(part).encode();
-    let body = wire::encode_requests(to.peer, [(to.group, &request)].into_iter());
-    let (body, _) = to.transport.send(to.peer, body, chunk, timeout).await?;
+    loop {
+        match ask(to, &request, chunk.clone()).await {
+            Ok(PeerResponse::Installing) => heard = Instant::now(),
+            Ok(PeerResponse::Prove(claim)) => {
+                let proof = to.log.prove_as_leader(vote, claim);
+                let proof = proof.ok_or(SendError::Refused)?;
+                // The next answer to the part tells the result.
+                let _ = ask(
+                    to,
+                    &PeerRequest::Proof { vote, proof }.encode(),
+                    Bytes::new(),
+                )
+                .await;
+            }
+            Err(SendError::Transport(_)) if heard.elapsed() < RECEIVER_SILENCE => {}
+            decided => return decided,
+        }
+        tokio::time::sleep(REPEAT_PAUSE).await;
+    }
+}
+
+async fn ask(
+    to: &CheckpointTarget,
+    request: &Bytes,
+    chunk: Bytes,
+) -> Result<PeerResponse, SendError> {
+    let body = wire::encode_requests(to.peer, [(to.group, request)].into_iter());
+    let (body, _) = to
+        .transport
+        .send(to.peer, body, chunk, PART_TIMEOUT)
+        .await?;
     let mut answers = wire::decode_answers(&body)
         .map_err(|bad| TransportError::Unreachable(to.peer, bad.to_string()))?;
     answers.pop().ok_or(SendError::Refused)
 }
 
-struct IncomingCheckpoint {
-    transfer: u64,
-    next: u32,
-    file: ChunkWriter,
+/// The result of an installation; `None` if it has failed.
+type Installation = Shared<BoxFuture<'static, Option<SnapshotResponse<TypeConfig>>>>;
+
+/// How far the last transfer has got.
+enum TransferStage {
+    Receiving { next: u32, file: ChunkWriter },
+    Complete(Installation),
 }
 
 /// Receives checkpoints of one group, one at a time.
 pub(crate) struct CheckpointReceiver {
     group: GroupId,
     staging: PathBuf,
-    incoming: Mutex<Option<IncomingCheckpoint>>,
+    incoming: Mutex<Option<(u64, TransferStage)>>,
+    installing: Arc<AtomicBool>,
 }
 
 impl CheckpointReceiver {
@@ -121,10 +171,15 @@ impl CheckpointReceiver {
             group,
             staging: state.staging.clone(),
             incoming: Mutex::new(None),
+            installing: Arc::default(),
         }
     }
 
-    /// Stores one part. The last part installs the checkpoint.
+    pub(crate) fn is_installing(&self) -> bool {
+        self.installing.load(Ordering::SeqCst)
+    }
+
+    /// Stores one part. The last part begins the installation, and its repetitions ask for the end.
     pub(crate) async fn take(
         &self,
         raft: &Raft,
@@ -132,50 +187,75 @@ impl CheckpointReceiver {
         chunk: &[u8],
     ) -> PeerResponse {
         let mut slot = self.incoming.lock().await;
-        if part.sequence == 0 {
-            // A new transfer replaces an unfinished one.
-            let path = self.staging.join(format!("{}", self.group.0));
-            *slot = ChunkWriter::create(path)
-                .ok()
-                .map(|file| IncomingCheckpoint {
-                    transfer: part.transfer,
-                    next: 0,
-                    file,
-                });
-        }
-        let expected = slot
-            .as_ref()
-            .is_some_and(|i| i.transfer == part.transfer && i.next == part.sequence);
-        let Some(mut incoming) = slot.take().filter(|_| expected) else {
-            return PeerResponse::CheckpointRestart;
-        };
-        if let Err(cause) = incoming.file.push(chunk) {
-            tracing::warn!(group = %self.group, %cause, "a checkpoint cannot be staged");
-            return PeerResponse::CheckpointRestart;
-        }
-        incoming.next += 1;
-        match part.finish {
-            None => {
-                *slot = Some(incoming);
-                PeerResponse::CheckpointNext
+        let stage = match slot.take_if(|(transfer, _)| *transfer == part.transfer) {
+            Some((_, stage)) => stage,
+            // A new transfer must not overwrite the file before it is installed.
+            None if part.sequence > 0 || self.is_installing() => {
+                return PeerResponse::CheckpointRestart;
             }
-            // Keep the lock: a new transfer must not overwrite the file before it is installed.
-            Some(end) => install(raft, incoming.file, end).await,
+            None => {
+                *slot = None; // a new transfer replaces an unfinished one
+                match ChunkWriter::create(self.staging.join(self.group.0.to_string())) {
+                    Ok(file) => TransferStage::Receiving { next: 0, file },
+                    Err(cause) => return self.not_staged(&cause),
+                }
+            }
+        };
+        let stage = match stage {
+            TransferStage::Receiving { next, .. } if part.sequence > next => {
+                return PeerResponse::CheckpointRestart;
+            }
+            TransferStage::Receiving { next, mut file } if part.sequence == next => {
+                if let Err(cause) = file.push(chunk) {
+                    return self.not_staged(&cause);
+                }
+                let next = next.saturating_add(1);
+                match part.finish {
+                    None => TransferStage::Receiving { next, file },
+                    Some(end) => TransferStage::Complete(self.begin_install(raft, file, end)),
+                }
+            }
+            repeated => repeated,
+        };
+        let installation = match &slot.insert((part.transfer, stage)).1 {
+            TransferStage::Receiving { .. } => return PeerResponse::CheckpointNext,
+            TransferStage::Complete(installation) => installation.clone(),
+        };
+        drop(slot);
+        match tokio::time::timeout(INSTALL_POLL, installation).await {
+            Ok(Some(response)) => PeerResponse::CheckpointDone(response),
+            Ok(None) => PeerResponse::CheckpointRestart,
+            Err(_) => PeerResponse::Installing,
         }
+    }
+
+    fn not_staged(&self, cause: &std::io::Error) -> PeerResponse {
+        tracing::warn!(group = %self.group, %cause, "a checkpoint cannot be staged");
+        PeerResponse::CheckpointRestart
+    }
+
+    /// Installs in a task of its own, which outlives the request.
+    fn begin_install(&self, raft: &Raft, file: ChunkWriter, end: CheckpointEnd) -> Installation {
+        let (raft, installing) = (raft.clone(), Arc::clone(&self.installing));
+        installing.store(true, Ordering::SeqCst);
+        let task = tokio::spawn(async move {
+            let installed = install(&raft, file, end).await;
+            installing.store(false, Ordering::SeqCst);
+            installed
+        });
+        task.map(|ended| ended.ok().flatten()).boxed().shared()
     }
 }
 
-async fn install(raft: &Raft, file: ChunkWriter, end: CheckpointEnd) -> PeerResponse {
-    let staged = match blocking::spawn_blocking(move || file.finish()).await {
-        Ok(Ok(staged)) => staged,
-        Ok(Err(_)) | Err(_) => return PeerResponse::CheckpointRestart,
-    };
+async fn install(
+    raft: &Raft,
+    file: ChunkWriter,
+    end: CheckpointEnd,
+) -> Option<SnapshotResponse<TypeConfig>> {
+    let staged = blocking::spawn_blocking(move || file.finish()).await;
     let snapshot = Snapshot {
         meta: end.meta,
-        snapshot: Checkpoint::Staged(staged),
+        snapshot: Checkpoint::Staged(staged.ok()?.ok()?),
     };
-    match raft.install_full_snapshot(end.vote, snapshot).await {
-        Ok(response) => PeerResponse::CheckpointDone(response),
-        Err(_) => PeerResponse::Stopped,
-    }
+    raft.install_full_snapshot(end.vote, snapshot).await.ok()
 }

@@ -10,27 +10,29 @@ use eggs_proto::{GroupId, NodeId};
 use futures::Stream;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
-use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, stream_append_sequential};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
+use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkV2};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::checkpoint::{self, CheckpointTarget};
 use super::commit_index::{AnnouncedCommit, CommitDelay, CommitNotices, committed_end};
 use super::link::PeerLink;
 use super::wire::{PeerRequest, PeerResponse};
+use crate::node::catch_up::CatchUps;
+use crate::storage::log::GroupLog;
 use crate::storage::state::{Checkpoint, ReclaimState, Snapshot};
 use crate::types::{TypeConfig, Vote};
 use crate::{Timing, Transport};
 
 /// Time limit for a follower to append entries durably.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum number of concurrent checkpoint transfers of a node.
+/// Maximum number of concurrent checkpoint transfers to one peer.
 const CHECKPOINTS_MAX: usize = 2;
 
 /// The links to all peers, shared by all groups of a node.
@@ -40,7 +42,8 @@ pub(crate) struct PeerLinks {
     /// Read index requests have their own links, so that a leader's quorum check does not delay log
     /// entries in the same frame.
     read_links: Mutex<BTreeMap<u64, PeerLink>>,
-    checkpoints: Semaphore,
+    /// Each peer has its own turns, so that a silent one delays no other.
+    checkpoints: Mutex<BTreeMap<u64, Arc<Semaphore>>>,
     timing: Timing,
 }
 
@@ -51,7 +54,7 @@ impl PeerLinks {
             timing,
             links: Mutex::default(),
             read_links: Mutex::default(),
-            checkpoints: Semaphore::new(CHECKPOINTS_MAX),
+            checkpoints: Mutex::default(),
         })
     }
 
@@ -62,6 +65,12 @@ impl PeerLinks {
     /// The link for read indexes.
     pub(crate) fn read_link(&self, peer: NodeId) -> PeerLink {
         self.link_in(&self.read_links, peer)
+    }
+
+    fn checkpoint_turns(&self, peer: NodeId) -> Arc<Semaphore> {
+        let mut turns = self.checkpoints.lock();
+        let turns = turns.entry(peer.get());
+        Arc::clone(turns.or_insert_with(|| Arc::new(Semaphore::new(CHECKPOINTS_MAX))))
     }
 
     fn link_in(&self, links: &Mutex<BTreeMap<u64, PeerLink>>, peer: NodeId) -> PeerLink {
@@ -83,13 +92,15 @@ pub(crate) struct GroupNetwork {
     pub(crate) shared: Arc<PeerLinks>,
     pub(crate) notices: Arc<CommitNotices>,
     reclaimed: ReclaimState,
+    log: GroupLog,
+    pub(crate) catch_ups: Arc<CatchUps>,
     /// The commit index that each peer has received, shared by all clients to it.
     announced: BTreeMap<u64, Arc<AnnouncedCommit>>,
 }
 
 impl GroupNetwork {
-    pub(crate) const fn new(
-        group: GroupId,
+    pub(crate) fn new(
+        (group, log): (GroupId, GroupLog),
         shared: Arc<PeerLinks>,
         notices: Arc<CommitNotices>,
         reclaimed: ReclaimState,
@@ -99,6 +110,8 @@ impl GroupNetwork {
             shared,
             notices,
             reclaimed,
+            log,
+            catch_ups: Arc::default(),
             announced: BTreeMap::new(),
         }
     }
@@ -114,6 +127,10 @@ pub(crate) struct PeerClient {
     notices: Arc<CommitNotices>,
     reclaimed: ReclaimState,
     announced: Arc<AnnouncedCommit>,
+    log: GroupLog,
+    catch_ups: Arc<CatchUps>,
+    /// The turn for the next attempt to send a checkpoint.
+    turn: Option<OwnedSemaphorePermit>,
 }
 
 impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
@@ -129,6 +146,9 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
             notices: Arc::clone(&self.notices),
             reclaimed: self.reclaimed.clone(),
             announced: Arc::clone(self.announced.entry(target).or_default()),
+            log: self.log.clone(),
+            catch_ups: Arc::clone(&self.catch_ups),
+            turn: None,
         }
     }
 }
@@ -166,11 +186,15 @@ impl PeerClient {
             PeerResponse::HasLeader => "follows a live leader",
             PeerResponse::Reclaimed => "has no state and needs a checkpoint",
             PeerResponse::Digest(_) => "sent an unexpected digest",
+            PeerResponse::Installing => "is installing a checkpoint",
+            PeerResponse::Prove(_) => "has not seen the history of this leader yet",
+            PeerResponse::Forked => "has entries that this leader lacks",
             PeerResponse::Append(_)
             | PeerResponse::Space(_)
             | PeerResponse::Vote(_)
             | PeerResponse::Transfer(_)
             | PeerResponse::Quiesced
+            | PeerResponse::Proven
             | PeerResponse::StaysAwake
             | PeerResponse::Probe(_)
             | PeerResponse::CheckpointNext
@@ -210,8 +234,18 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             return Err(self.unreachable("unknown process"));
         };
         let committed = committed_end(&rpc);
+        let vote = rpc.vote;
         let request = PeerRequest::Append(rpc).encode();
-        let asked = link.lead(self.group, request, timeout).await;
+        let mut asked = link.lead(self.group, request.clone(), timeout).await;
+        if let Ok(PeerResponse::Prove(claim)) = asked
+            && let Some(proof) = self.log.prove_as_leader(vote, claim)
+        {
+            let proof = PeerRequest::Proof { vote, proof };
+            asked = link.ask(self.group, proof.encode(), timeout).await;
+            if matches!(asked, Ok(PeerResponse::Proven)) {
+                asked = link.lead(self.group, request, timeout).await;
+            }
+        }
         match asked.map_err(|error| self.unreachable(error))? {
             PeerResponse::Append(response) => {
                 if matches!(response, AppendEntriesResponse::Success) {
@@ -275,20 +309,50 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             group: self.group,
             peer: *peer,
             transport: Arc::clone(&self.shared.transport),
+            log: self.log.clone(),
         };
         let Checkpoint::Live(state) = snapshot.snapshot else {
             return Err(self
                 .as_unreachable("only the local state can be sent")
                 .into());
         };
-        let sending = async {
-            let _permit = self.shared.checkpoints.acquire().await;
-            checkpoint::send(&to, state, vote).await
-        };
-        tokio::select! {
-            sent = sending => sent.map_err(|error| self.as_unreachable(error).into()),
-            closed = cancel => Err(closed.into()),
+        // A replica that is down or forked takes no turn, and no state is read for it.
+        match self
+            .ask(&PeerRequest::Digest { id: 0 }, APPEND_TIMEOUT)
+            .await
+        {
+            Ok(PeerResponse::Digest(_)) => {}
+            Ok(_) | Err(_) => {
+                self.turn = None;
+                return Err(self.as_unreachable("takes no checkpoint now").into());
+            }
         }
+        let turns = self.shared.checkpoint_turns(to.peer);
+        let turn = self.turn.take();
+        let Some(_turn) = turn.or_else(|| Arc::clone(&turns).try_acquire_owned().ok()) else {
+            // The log is not kept for a group that waits. So openraft has to ask again, with a
+            // newer checkpoint. It does so at once after this kind of error.
+            tokio::select! {
+                turn = turns.acquire_owned() => self.turn = turn.ok(),
+                closed = cancel => return Err(closed.into()),
+            }
+            return Err(StreamingError::Timeout(Timeout {
+                action: RPCTypes::InstallSnapshot,
+                id: vote.leader_id.voted_for,
+                target: self.target,
+                timeout: Duration::ZERO,
+            }));
+        };
+        let next = snapshot.meta.last_log_id.map_or(0, |id| id.index() + 1);
+        let transfer = self.catch_ups.begin(to.peer, next);
+        let sent = tokio::select! {
+            sent = checkpoint::send(&to, state, vote) => sent,
+            closed = cancel => return Err(closed.into()),
+        };
+        let response = sent.map_err(|error| self.as_unreachable(error))?;
+        transfer.complete();
+        tracing::info!(group = %self.group, peer = %to.peer, "a replica has installed the state");
+        Ok(response)
     }
 
     async fn transfer_leader(

@@ -21,6 +21,7 @@ use super::wire::{
     self, CheckpointEnd, CheckpointPart, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse,
     QuiesceRequest,
 };
+use crate::history::fork::{EntryProof, HistoryClaim, HistoryProof};
 use crate::storage::codec;
 use crate::storage::state::{RowChunk, for_each};
 use crate::types::{LogEntry, LogId, Membership, Proposal, SnapshotMeta, StoredMembership, Vote};
@@ -137,7 +138,25 @@ fn requests() -> Vec<PeerRequest> {
             id: 300,
             right: digest(),
         },
+        PeerRequest::Proof {
+            vote: vote(),
+            proof: HistoryProof {
+                claim: claim(),
+                committed: Some(EntryProof::Purged { term: 3 }),
+                last: EntryProof::Held {
+                    term: 3,
+                    hash: Some(300),
+                },
+            },
+        },
     ]
+}
+
+fn claim() -> HistoryClaim {
+    HistoryClaim {
+        committed: Some(log_id(2)),
+        last: log_id(4),
+    }
 }
 
 fn digest() -> StateDigest {
@@ -173,6 +192,10 @@ fn answers() -> Vec<PeerResponse> {
             incarnation: 300,
             disputed: vec![3],
         }),
+        PeerResponse::Installing,
+        PeerResponse::Prove(claim()),
+        PeerResponse::Proven,
+        PeerResponse::Forked,
     ]
 }
 

@@ -22,6 +22,7 @@ pub(crate) mod transport;
 pub(crate) mod wire;
 
 pub(crate) use ask_space::ask_space;
+pub(crate) use checkpoint::RECEIVER_SILENCE;
 pub(crate) use client::{GroupNetwork, PeerLinks};
 pub(crate) use commit_index::CommitNotices;
 pub(crate) use server::{PeerServer, VotePause};

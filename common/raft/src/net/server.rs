@@ -16,14 +16,16 @@ use super::checkpoint::CheckpointReceiver;
 use super::wire::{self, PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse};
 use crate::ReadError;
 use crate::fatal::FaultReporter;
+use crate::group::Replica;
 use crate::group::lease_read::LeaseReader;
+use crate::history::fork_guard::ForkGuard;
 use crate::node::backup::DigestStore;
 use crate::node::scrub::check_own_digest;
 use crate::node::space::PeerSpace;
 use crate::quiesce::{
     ElectionPolicy, PeerMonitor, QuiesceState, ReplicaView, WakeResult, answer_quiesce,
 };
-use crate::storage::state::{ReclaimState, StateDb};
+use crate::storage::state::ReclaimState;
 
 /// Time limit for one request, so that a slow one does not delay the other responses of its frame.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -56,6 +58,7 @@ struct ServedReplica {
     monitor: Arc<PeerMonitor>,
     vote_pause: VotePause,
     receiver: CheckpointReceiver,
+    fork_guard: ForkGuard,
     lease_reader: Arc<LeaseReader>,
     reclaimed: ReclaimState,
     digests: Arc<DigestStore>,
@@ -89,29 +92,25 @@ impl PeerServer {
 
     pub(crate) fn add(
         &mut self,
-        group: GroupId,
-        (lease_reader, quiesce_state, notices): (
-            Arc<LeaseReader>,
-            Arc<QuiesceState>,
-            Arc<CommitNotices>,
-        ),
+        replica: &Replica,
+        notices: Arc<CommitNotices>,
         vote_pause: VotePause,
-        reclaimed: ReclaimState,
-        state: &StateDb,
     ) {
-        let replica = ServedReplica {
+        let group = replica.group;
+        let served = ServedReplica {
             group,
-            quiesce_state,
+            quiesce_state: Arc::clone(&replica.quiesce_state),
             notices,
             monitor: Arc::clone(&self.monitor),
             vote_pause,
-            receiver: CheckpointReceiver::new(group, state),
-            lease_reader,
-            reclaimed,
+            receiver: CheckpointReceiver::new(group, &replica.state),
+            fork_guard: ForkGuard::new(replica.log.clone(), Arc::clone(&self.monitor)),
+            lease_reader: Arc::clone(&replica.lease_reader),
+            reclaimed: replica.reclaimed.clone(),
             digests: Arc::clone(&self.digests),
             fatal: self.fatal.clone(),
         };
-        self.replicas.insert(group, replica);
+        self.replicas.insert(group, served);
     }
 
     /// Answers all requests of a frame.
@@ -143,11 +142,17 @@ impl PeerServer {
         let Some(request) = decoded else {
             return PeerResponse::Malformed;
         };
+        if replica.fork_guard.is_forked() {
+            return PeerResponse::Forked;
+        }
         if let PeerRequest::Checkpoint(part) = request {
-            return replica
-                .receiver
-                .take(&replica.lease_reader.raft, part, payload)
-                .await;
+            let raft = &replica.lease_reader.raft;
+            if let Some(end) = &part.finish
+                && let Some(challenge) = replica.fork_guard.challenge(raft, end.vote).await
+            {
+                return challenge;
+            }
+            return replica.receiver.take(raft, part, payload).await;
         }
         tokio::time::timeout(ANSWER_TIMEOUT, replica.answer(request))
             .await
@@ -172,10 +177,16 @@ impl PeerServer {
 impl ServedReplica {
     async fn answer(&self, request: PeerRequest) -> PeerResponse {
         match request {
+            // Consensus would answer after the installation, and delay the whole frame.
+            PeerRequest::Append(_) if self.receiver.is_installing() => PeerResponse::Installing,
             PeerRequest::Append(request) => {
                 let Some(_guard) = self.reclaimed.begin_append() else {
                     return PeerResponse::Reclaimed;
                 };
+                let raft = &self.lease_reader.raft;
+                if let Some(challenge) = self.fork_guard.challenge(raft, request.vote).await {
+                    return challenge;
+                }
                 let term = request.vote.leader_id.term;
                 if !request.entries.is_empty() {
                     self.quiesce_state.wake_follower();
@@ -215,12 +226,23 @@ impl ServedReplica {
             }
             PeerRequest::Checkpoint(_) | PeerRequest::Space => PeerResponse::Malformed, // see `answer_one`
             PeerRequest::Probe(_) => PeerResponse::Malformed, // belongs to no replica
+            PeerRequest::Proof { vote, proof } => {
+                self.fork_guard.verify(self.view(), vote, &proof).await
+            }
             PeerRequest::ReadIndex => self.read_index().await,
             PeerRequest::Digest { id } => PeerResponse::Digest(self.digests.of(self.group, id)),
             PeerRequest::Differs { id, right } => {
                 check_own_digest(&self.digests, &self.fatal, self.group, id, &right);
                 PeerResponse::Digest(None)
             }
+        }
+    }
+
+    fn view(&self) -> ReplicaView<'_> {
+        ReplicaView {
+            group: self.group.0,
+            raft: &self.lease_reader.raft,
+            quiesce_state: &self.quiesce_state,
         }
     }
 
@@ -292,12 +314,7 @@ impl ServedReplica {
             let lately = self.monitor.timing.peer_silence();
             return self.quiesce_state.was_quiesced_within(lately);
         }
-        let view = ReplicaView {
-            group: self.group.0,
-            raft: &self.lease_reader.raft,
-            quiesce_state: &self.quiesce_state,
-        };
-        let follows = self.monitor.election_policy(view) == ElectionPolicy::Stay;
+        let follows = self.monitor.election_policy(self.view()) == ElectionPolicy::Stay;
         if follows {
             // The candidate may know that the leader is dead.
             self.monitor.doubt.notify_one();

@@ -48,7 +48,7 @@ async fn start(dir: &Path) -> Arc<Node> {
 async fn ask(node: &Node, request: &PeerRequest) -> PeerResponse {
     let request = request.encode();
     let body = wire::encode_requests(node.id(), [(GROUP, &request)].into_iter());
-    let (body, _) = node.handle_peer(body, Bytes::new()).await;
+    let body = node.shared.peer_server.answer(&body, &[]).await;
     wire::decode_answers(&body).unwrap().pop().unwrap()
 }
 
@@ -137,7 +137,7 @@ async fn a_group_that_is_not_here_says_so() {
     let nonsense = Bytes::from_static(b"\xff\xff");
     let here = [(GroupId(9), &request), (GROUP, &nonsense)];
     let body = wire::encode_requests(node_id(0), here.into_iter());
-    let (body, _) = node.handle_peer(body, Bytes::new()).await;
+    let body = node.shared.peer_server.answer(&body, &[]).await;
     let answers = wire::decode_answers(&body).unwrap();
     assert!(matches!(
         answers[..],

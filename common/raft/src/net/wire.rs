@@ -6,6 +6,8 @@
 //! Requests and responses are encoded with postcard. The payload is a chunk of a checkpoint, or
 //! empty.
 //!
+//! Between processes, each body ends with a stamp, see [`crate::history::stamp`].
+//!
 //! **Invariant:** a frame holds at most [`FRAME_REQUESTS_MAX`] requests. No allocation depends on a
 //! length that a peer claims.
 
@@ -19,6 +21,7 @@ use openraft::raft::{
 };
 use serde::{Deserialize, Serialize};
 
+use crate::history::fork::{HistoryClaim, HistoryProof};
 use crate::types::{LogId, SnapshotMeta, TypeConfig, Vote};
 
 /// A process refuses frames of another version, so a new number would stop rolling upgrades. New
@@ -51,6 +54,11 @@ pub(crate) enum PeerRequest {
     Differs {
         id: u64,
         right: StateDigest,
+    },
+    /// The leader's answer to [`PeerResponse::Prove`].
+    Proof {
+        vote: Vote,
+        proof: HistoryProof,
     },
 }
 
@@ -139,6 +147,14 @@ pub(crate) enum PeerResponse {
     Reclaimed,
     /// `None` if the replica has no digest, or none yet.
     Digest(Option<StateDigest>),
+    /// The receiver is installing a checkpoint. The sender asks again.
+    Installing,
+    /// The follower takes nothing from this leader until it has seen these entries of its log.
+    Prove(HistoryClaim),
+    /// The follower accepts the proof.
+    Proven,
+    /// The replica has entries that its group has lost, and takes no part.
+    Forked,
 }
 
 /// The frame cannot be read, or is addressed to another process.
@@ -241,6 +257,11 @@ pub(crate) fn refusal(cause: BadFrame) -> Bytes {
             &[WIRE_VERSION, STATUS_MALFORMED]
         }
     })
+}
+
+/// True if the peer has refused the whole frame.
+pub(crate) fn is_refusal(answer: &[u8]) -> bool {
+    matches!(answer, [_, STATUS_MALFORMED | STATUS_MISDIRECTED])
 }
 
 /// True if the request has reached the wrong process.

@@ -43,8 +43,8 @@ impl Node {
                 Ok(MetaReply::Standing(Standing::Settled { founders }))
             }
             MetaRequest::Space => Ok(MetaReply::Space(self.space())),
-            // Only the CDC process holds transactions.
-            MetaRequest::Hold { .. } => Err(CallError::NotHosted),
+            // Only the CDC process holds transactions, and the host of the node does recoveries.
+            MetaRequest::Hold { .. } | MetaRequest::Recovery(_) => Err(CallError::NotHosted),
             MetaRequest::Pin { pin } => self.pin(pin, deadline).await,
             MetaRequest::Piece {
                 pin,

@@ -1,5 +1,5 @@
 //! Maintenance of all groups, once per second:
-//! - makes a checkpoint of long logs and purges them,
+//! - makes a checkpoint of long logs, and purges the entries that no follower needs,
 //! - returns leadership to the preferred nodes,
 //! - deletes the state of replicas that have left their group,
 //! - compacts the state store while the load is low.
@@ -17,6 +17,7 @@ use crate::Limits;
 use crate::group::Group;
 use crate::group::members::MemberChange;
 use crate::node::NodeInner;
+use crate::node::catch_up::{self, LogBudget};
 use crate::node::reclaim;
 use crate::storage::state::CompactionPolicy;
 
@@ -27,6 +28,8 @@ const UP_TO_DATE_FOR: Duration = Duration::from_secs(10);
 const TRANSFERS_PER_ROUND: usize = 4;
 /// Entries that remain after a purge because of the log's size.
 const KEPT_ENTRIES_WHEN_LARGE: u64 = 64;
+/// Fewer entries are not worth a purge, unless the log is large.
+const PURGED_ENTRIES_MIN: u64 = 64;
 /// While disk space is low, log limits are smaller by this factor.
 pub(crate) const LOW_SPACE_FACTOR: u64 = 16;
 
@@ -45,10 +48,10 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         let mut misplaced = Vec::new();
         let logs = node.groups.iter().map(|group| group.replica.log.bytes());
         let large_log_bytes = large_log_bytes(&node.limits, logs);
+        let mut budget = LogBudget::new(node.limits.catch_up_bytes, &node.space.own());
         for group in &node.groups {
             check_running(&node, group);
-            let positions = LogPositions::of(group);
-            limit_log(&node, group, &positions, large_log_bytes).await;
+            limit_log(&node, group, large_log_bytes, &mut budget).await;
             reclaim::maintain(&node, group, &mut left).await;
             group.return_if_readmitted();
             if group.is_leader() {
@@ -58,6 +61,9 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
                 let preferred = group.preferred().filter(|p| {
                     *p != group.replica.node && node.space.is_ample(*p, Instant::now())
                 });
+                // Another leader would send its state from the beginning.
+                let is_sending = group.replica.catch_ups.first_needed().is_some();
+                let preferred = preferred.filter(|_| !is_sending);
                 misplaced.extend(preferred.map(|preferred| (group, preferred)));
             }
         }
@@ -114,19 +120,29 @@ fn large_log_bytes(limits: &Limits, logs: impl Iterator<Item = u64>) -> u64 {
     }
 }
 
-/// Makes a checkpoint when the log has grown. openraft then purges all but the last entries.
-async fn limit_log(
-    node: &NodeInner,
-    group: &Group,
-    positions: &LogPositions,
-    large_log_bytes: u64,
-) {
+/// Makes a checkpoint when the log has grown, and purges all but the last entries before it.
+async fn limit_log(node: &NodeInner, group: &Group, large_log_bytes: u64, budget: &mut LogBudget) {
+    let (log, positions) = (&group.replica.log, LogPositions::of(group));
+    if log.is_forked() {
+        return;
+    }
     let factor = match node.space.own().level {
         SpaceLevel::Ample => 1,
         SpaceLevel::Low | SpaceLevel::Critical => LOW_SPACE_FACTOR,
     };
-    let large = group.replica.log.bytes() >= large_log_bytes / factor;
-    let needed = LogMaintenance::of(&node.limits, positions, large, factor);
+    let large = log.bytes() >= large_log_bytes / factor;
+    let mut needed = LogMaintenance::of(&node.limits, &positions, large, factor);
+    let wanted = catch_up::first_needed(group, positions.purged);
+    if let Some(first) = wanted.filter(|first| needed.purge_upto >= Some(*first)) {
+        if budget.take(log.size()) {
+            needed.purge_upto = (first > positions.purged).then(|| first - 1);
+            if needed.checkpoint {
+                log.restart_bytes(); // or each round would make a checkpoint
+            }
+        } else {
+            tracing::warn!(group = %group.id(), bytes = log.size(), "the log is too large to be kept for a follower, which will get the whole state");
+        }
+    }
     let trigger = group.replica.raft.trigger();
     // Errors mean that the group has stopped, which `check_running` reports.
     if needed.checkpoint {
@@ -141,30 +157,27 @@ async fn limit_log(
 #[derive(Debug, PartialEq, Eq)]
 struct LogMaintenance {
     checkpoint: bool,
-    /// Index of the last entry to purge, beyond what openraft purges by itself.
+    /// Index of the last entry to purge.
     purge_upto: Option<u64>,
 }
 
 impl LogMaintenance {
     /// `large` is true if the log has too many bytes.
-    const fn of(limits: &Limits, positions: &LogPositions, large: bool, factor: u64) -> Self {
+    fn of(limits: &Limits, positions: &LogPositions, large: bool, factor: u64) -> Self {
         let since = positions.applied.saturating_sub(positions.checkpoint);
         let long = since >= limits.checkpoint_entries / factor;
         // A checkpoint flushes the state of all groups. It is not worth it for the few entries that
         // remain anyway.
         let worth = since >= KEPT_ENTRIES_WHEN_LARGE / factor;
-        let purge = large || (factor > 1 && long);
-        let more = positions.checkpoint > positions.purged.saturating_add(KEPT_ENTRIES_WHEN_LARGE);
+        let (kept, least) = if large || (factor > 1 && long) {
+            (limits.kept_entries.min(KEPT_ENTRIES_WHEN_LARGE), 1)
+        } else {
+            (limits.kept_entries, PURGED_ENTRIES_MIN)
+        };
+        let end = positions.checkpoint.saturating_sub(kept);
         Self {
             checkpoint: long || (large && worth),
-            purge_upto: match purge && more {
-                true => Some(
-                    positions
-                        .checkpoint
-                        .saturating_sub(KEPT_ENTRIES_WHEN_LARGE + 1),
-                ),
-                false => None,
-            },
+            purge_upto: (end >= positions.purged.saturating_add(least)).then(|| end - 1),
         }
     }
 }
@@ -253,6 +266,8 @@ mod tests {
         let purged = Some(10_000 - KEPT_ENTRIES_WHEN_LARGE - 1);
         assert_eq!(needed(1599, many, false, 1), (false, None));
         assert_eq!(needed(1600, many, false, 1), (true, None));
+        assert_eq!(needed(0, many + 63, false, 1), (false, None));
+        assert_eq!(needed(0, many + 64, false, 1), (false, Some(8999)));
         // Regardless of its size.
         assert_eq!(needed(63, few, true, 1), (false, None));
         assert_eq!(needed(64, few, true, 1), (true, None));

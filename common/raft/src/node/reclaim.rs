@@ -79,8 +79,8 @@ pub(crate) async fn maintain(node: &NodeInner, group: &Group, left: &mut LeftRep
     if replica.reclaimed.take_follower() && group.is_leader() {
         offer_checkpoint(group).await;
     }
-    // The common case.
-    if group.is_member() || !has_left(group) {
+    // The common case. A forked replica has the only copy of some changes.
+    if group.is_member() || !has_left(group) || replica.log.is_forked() {
         left.since.remove(&group.id());
         return;
     }
@@ -182,6 +182,9 @@ async fn offer_checkpoint(group: &Group) {
     };
     let positions = LogPositions::of(group);
     let everywhere = change_context.everywhere().map_or(0, |index| index + 1);
+    // The follower asks until it has installed the checkpoint, and then needs the entries after it.
+    let needed = group.replica.catch_ups.first_needed();
+    let everywhere = needed.map_or(everywhere, |needed| needed.min(everywhere));
     let trigger = group.replica.raft.trigger();
     let _ = trigger.snapshot().await;
     if let Some(upto) = everywhere.min(positions.checkpoint).checked_sub(1) {

@@ -16,18 +16,22 @@ use crate::group::lease_read::LeaseReader;
 use crate::group::members::{self, Members};
 use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
+use crate::history::stamp::StampedTransport;
 use crate::net::{CommitNotices, GroupNetwork, PeerLinks, PeerServer, VotePause};
 use crate::node::backup::DigestStore;
 use crate::node::scrub;
 use crate::node::space;
 use crate::node::space::PeerSpace;
-use crate::node::{NodeInner, maintenance};
+use crate::node::{NodeInner, maintenance, watchdog};
 use crate::quiesce::{PeerMonitor, QuiesceState};
 use crate::storage::blocking::spawn_blocking;
 use crate::storage::log::LogDb;
 use crate::storage::rocks::SharedMemory;
 use crate::storage::state::{GroupMachine, Raft, ReclaimState, ReplicaContext, StateDb};
-use crate::{Group, GroupSpec, Limits, Node, NodeConfig, StartError, Timing, Transport, quiesce};
+use crate::{
+    Group, GroupSpec, Limits, Node, NodeConfig, ResetCheck, StartError, Timing, Transport, history,
+    quiesce,
+};
 
 /// Everything that must exist before the groups.
 pub(crate) struct NodeBuilder {
@@ -64,6 +68,18 @@ impl NodeBuilder {
         let (log, state) = opened
             .await
             .map_err(|cause| StartError::Config(cause.to_string()))??;
+        match config.reset_check {
+            ResetCheck::Reached(position) if !log.witness.has_been_at(position) => {
+                return Err(StartError::Reset(position.batch));
+            }
+            ResetCheck::Reached(_) | ResetCheck::Peers => {}
+            ResetCheck::Off => log.witness.trust(),
+        }
+        let transport: Arc<dyn Transport> = Arc::new(StampedTransport {
+            node: config.node,
+            witness: Arc::clone(&log.witness),
+            inner: transport,
+        });
         let monitor = PeerMonitor::new(config.node, Arc::clone(&transport), config.timing);
         let peer_links = PeerLinks::new(Arc::clone(&transport), config.timing);
         let space = Arc::new(PeerSpace::new(config.node));
@@ -99,15 +115,7 @@ impl NodeBuilder {
             } else {
                 VotePause::Until(votes_from)
             };
-            let replica = &one.group.replica;
-            let quiesce_state = Arc::clone(&replica.quiesce_state);
-            let seen = (
-                Arc::clone(&replica.lease_reader),
-                quiesce_state,
-                Arc::clone(&one.notices),
-            );
-            let reclaimed = replica.reclaimed.clone();
-            peer_server.add(one.group.id(), seen, vote_pause, reclaimed, &self.state);
+            peer_server.add(&one.group.replica, Arc::clone(&one.notices), vote_pause);
             begun.push(one);
         }
         let shared = Arc::new(NodeInner {
@@ -125,12 +133,16 @@ impl NodeBuilder {
             stopping: AtomicBool::new(false),
             pins: Arc::default(),
             digests: self.digests,
+            comparisons: scrub::Comparisons::default(),
+            troubles: parking_lot::Mutex::default(),
         });
         let elections = tokio::spawn(elections(begun, votes_from, self.config.timing));
         let maintenance = tokio::spawn(maintenance::run(Arc::downgrade(&shared)));
         let space = tokio::spawn(space::run(Arc::downgrade(&shared), self.transport));
         let compare = tokio::spawn(scrub::run(Arc::downgrade(&shared)));
         scrub::begin(&shared);
+        let history = tokio::spawn(history::run(Arc::downgrade(&shared)));
+        let watchdog = tokio::spawn(watchdog::run(Arc::downgrade(&shared)));
         let period = Duration::from_millis(self.config.timing.heartbeat_ms);
         let heartbeats = tokio::spawn(quiesce::run_heartbeats(Arc::downgrade(&shared), period));
         let probes = tokio::spawn(quiesce::run_probes(Arc::downgrade(&shared)));
@@ -148,6 +160,8 @@ impl NodeBuilder {
                 election_timers,
                 space,
                 compare,
+                history,
+                watchdog,
             ]
             .map(|t| t.abort_handle())
             .into(),
@@ -176,7 +190,13 @@ impl NodeBuilder {
         }
         let notices = Arc::<CommitNotices>::default();
         let peer_links = Arc::clone(&self.peer_links);
-        let network = GroupNetwork::new(group, peer_links, Arc::clone(&notices), reclaimed.clone());
+        let network = GroupNetwork::new(
+            (group, log.clone()),
+            peer_links,
+            Arc::clone(&notices),
+            reclaimed.clone(),
+        );
+        let catch_ups = Arc::clone(&network.catch_ups);
         let node = self.config.node;
         let raft = Raft::new(
             node.get(),
@@ -230,6 +250,8 @@ impl NodeBuilder {
             left: AtomicU64::new(left.map_or(0, |version| version.saturating_add(1))),
             quiesce_state: Arc::new(QuiesceState::new()),
             lease_reader,
+            catch_ups,
+            steady_clock: parking_lot::Mutex::default(),
             monitor: Arc::clone(&self.monitor),
         });
         Ok(StartedGroup {
@@ -274,16 +296,17 @@ fn raft_config(timing: &Timing, limits: &Limits) -> Result<openraft::Config, Sta
         heartbeat_min_interval: Some(0),
         max_payload_entries: 64,
         max_append_entries: Some(64),
-        // `node::maintenance` decides when to make a checkpoint. openraft then purges the log.
+        // `node::maintenance` decides when to make a checkpoint, and what to purge.
         snapshot_policy: openraft::SnapshotPolicy::Never,
-        max_in_snapshot_log_to_keep: limits.kept_entries,
+        max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: limits.kept_entries.max(limits.checkpoint_entries),
         purge_batch_size: 64,
         api_channel_size: Some(1024),
         notification_channel_size: Some(1024),
         state_machine_channel_size: Some(256),
         api_batch_capacity: 64,
-        install_snapshot_timeout: 120_000,
+        // A reset host that has taken part stays, see `history`. Its leaders send its log again.
+        allow_log_reversion: Some(true),
         // A restarted leader must be elected again, because the state that it had applied may not
         // have been durable.
         enable_leader_restore: Some(false),
@@ -332,7 +355,7 @@ async fn elections(begun: Vec<StartedGroup>, votes_from: Instant, timing: Timing
             continue;
         }
         raft.runtime_config().elect(true);
-        if campaign {
+        if campaign && replica.may_campaign() {
             // An error means that the group has stopped already.
             let _ = raft.trigger().elect(!one.pristine).await;
         }

@@ -36,6 +36,7 @@ mod waking_clock;
 pub(crate) use agree::answer_quiesce;
 pub(crate) use election_policy::ElectionPolicy;
 pub(crate) use election_timer::run as run_election_timers;
+pub(crate) use failure_detector::PeerStatus;
 pub(crate) use heartbeats::run as run_heartbeats;
 pub(crate) use liveness::run as run_probes;
 pub(crate) use peer_monitor::{PeerMonitor, ReplicaView};

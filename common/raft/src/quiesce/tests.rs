@@ -6,7 +6,6 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use eggs_machine::{ApplyContext, Command, CommandHeader, Fault, Outcome, StateMachine, Store};
 use eggs_proto::{GroupId, NodeId, ProcessRole, Time};
 use openraft::raft::VoteRequest;
@@ -79,7 +78,7 @@ async fn all_rest(groups: &[Group]) -> usize {
 async fn ask(node: &Node, group: GroupId, request: &PeerRequest) -> PeerResponse {
     let request = request.encode();
     let body = wire::encode_requests(node.id(), [(group, &request)].into_iter());
-    let (body, _) = node.handle_peer(body, Bytes::new()).await;
+    let body = node.shared.peer_server.answer(&body, &[]).await;
     wire::decode_answers(&body).unwrap().pop().unwrap()
 }
 
@@ -160,10 +159,7 @@ async fn whoever_rests_deposes_nobody() {
     assert!(matches!(answer, PeerResponse::HasLeader));
     // The leader has also woken to send a heartbeat, and works at once.
     let command = Command {
-        header: CommandHeader {
-            now: Time(1),
-            request: None,
-        },
+        header: CommandHeader::at(Time(1), None),
         body: Vec::new(),
     };
     let deadline = Instant::now() + Duration::from_secs(5);

@@ -41,6 +41,7 @@ pub(crate) fn record_promises(dir: &Path, jobs: &[WriteJob]) {
     for job in jobs {
         let promise = inner.promises.0.entry(job.group).or_default();
         match &job.change {
+            LogChange::Fact { .. } => {}
             LogChange::Vote(vote) => promise.vote = Some(vote.clone()),
             LogChange::Append(records) => {
                 promise.last = records.last().map(|r| (r.index, r.hash)).or(promise.last);

@@ -30,6 +30,8 @@ pub(crate) enum SystemEntry {
     },
     /// The restore is complete.
     RestoreEnd { restore: u64, parts: u32 },
+    /// The group is founded anew: skip the ids that its lost majority may have given out.
+    SkipIds { now: Time },
 }
 
 impl SystemEntry {

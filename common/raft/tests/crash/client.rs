@@ -45,10 +45,7 @@ async fn once(
     };
     drop(node);
     let command = Command {
-        header: CommandHeader {
-            now: Time(sequence),
-            request: Some(RequestId { client, sequence }),
-        },
+        header: CommandHeader::at(Time(sequence), Some(RequestId { client, sequence })),
         body: id.to_be_bytes().to_vec(),
     };
     let deadline = (Instant::now() + TIMEOUT).into_std();

@@ -17,6 +17,8 @@ use eggs_raft::{
 };
 use tokio::task::JoinHandle;
 
+use crate::catch_up::ChunkGate;
+
 pub const TABLE: Table = Table(16);
 pub const TABLES: [TableSpec; 1] = [TableSpec {
     table: TABLE,
@@ -85,6 +87,8 @@ pub struct Cluster {
     pub first: BTreeSet<NodeId>,
     pub limits: Limits,
     pub timing: Timing,
+    /// All chunks of checkpoints pass it.
+    pub chunks: Arc<ChunkGate>,
 }
 
 impl Cluster {
@@ -101,6 +105,7 @@ impl Cluster {
             first: (0..size).map(node_id).collect(),
             limits,
             timing,
+            chunks: Arc::default(),
         };
         for index in 0..size {
             cluster.start_node(index).await;
@@ -123,7 +128,7 @@ impl Cluster {
                 members: self.first.clone(),
             })
             .collect();
-        let transport = self.network.transport(node_id(index));
+        let transport = self.chunks.around(self.network.transport(node_id(index)));
         let node = Node::start(config, specs, transport).await?;
         self.network.attach(&node);
         self.nodes[index as usize] = Some(node);
@@ -238,10 +243,7 @@ pub fn sum(reply: &[u8]) -> u64 {
 
 pub fn command(name: &str, request: Option<RequestId>) -> Command {
     Command {
-        header: CommandHeader {
-            now: Time(1),
-            request,
-        },
+        header: CommandHeader::at(Time(1), request),
         body: name.as_bytes().to_vec(),
     }
 }

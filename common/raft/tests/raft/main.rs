@@ -6,6 +6,7 @@
 mod common;
 
 mod backup;
+mod catch_up;
 mod cluster;
 mod commit_index;
 mod follower_reads;
@@ -15,4 +16,6 @@ mod one_way;
 mod power_cut;
 mod quiesce;
 mod reclaim;
+mod refound;
+mod reset;
 mod scrub;

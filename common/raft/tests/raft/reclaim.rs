@@ -14,6 +14,7 @@ const SOON: Limits = Limits {
     checkpoint_bytes: 64 << 20,
     logs_bytes: 512 << 20,
     kept_entries: 1_000,
+    catch_up_bytes: 1 << 30,
     left_kept_ms: 500,
     block_cache_bytes: 8 << 20,
     log_buffer_bytes: 4 << 20,

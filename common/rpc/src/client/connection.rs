@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::pending::PendingCalls;
 use crate::filled_reply::{ReceivedReply, room};
+use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError};
 use crate::handshake::HandshakeConnection;
 use crate::limits::ms;
@@ -30,6 +31,7 @@ pub(super) struct ClientConnection {
     slots: Semaphore,
     closed: CancellationToken,
     silence: Duration,
+    pass: Option<GatePass>,
 }
 
 /// A request to send.
@@ -47,7 +49,11 @@ impl ClientConnection {
     /// Starts the reader and writer tasks after the handshake.
     pub(super) fn start(
         address: SocketAddr,
-        HandshakeConnection { reader, writer }: HandshakeConnection,
+        HandshakeConnection {
+            reader,
+            writer,
+            pass,
+        }: HandshakeConnection,
         limits: &ClientLimits,
     ) -> Arc<Self> {
         let connection = Arc::new(Self {
@@ -57,6 +63,7 @@ impl ClientConnection {
             slots: Semaphore::new(limits.in_flight_per_connection.max(1)),
             closed: CancellationToken::new(),
             silence: ms(limits.silence_ms),
+            pass,
         });
         let (frame, idle) = (ms(limits.frame_ms), ms(limits.idle_ms));
         let sending = CloseOnDrop(connection.clone());
@@ -70,7 +77,11 @@ impl ClientConnection {
         connection
     }
 
+    /// Returns true if no request may use the connection. A new founding closes it here.
     pub(super) fn is_closed(&self) -> bool {
+        if self.pass.as_ref().is_some_and(GatePass::has_expired) {
+            self.close();
+        }
         self.closed.is_cancelled()
     }
 

@@ -167,7 +167,7 @@ impl PooledConnection {
                 return RpcError::Version { address, reason };
             }
             HandshakeError::Io(source) | HandshakeError::Read(ReadError::Io(source)) => source,
-            closed @ HandshakeError::Closed => {
+            closed @ (HandshakeError::Closed | HandshakeError::OtherFounding) => {
                 std::io::Error::new(std::io::ErrorKind::ConnectionReset, closed.to_string())
             }
         };

@@ -1,28 +1,21 @@
 //! Whether a restricted client may be connected.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use eggs_proto::{AdmissionVerdict, ClientIdentity, Time};
+use eggs_proto::{AdmissionVerdict, ClientIdentity};
 
 use super::ServerState;
 use super::policing::IdentityBuckets;
-use crate::{Handler, Peer};
+use crate::{Handler, Peer, clock};
 
 /// Time between two checks of an open connection.
 const CHECK: Duration = Duration::from_secs(1);
 
-fn now() -> Time {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    Time(since.map_or(0, |since| {
-        u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
-    }))
-}
-
 impl<H: Handler> ServerState<H> {
     /// Decides about an authenticated identity.
     pub(super) fn admission(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        if now() >= identity.expires {
+        if clock::date() >= identity.expires {
             return AdmissionVerdict::Expired;
         }
         self.handler.admit(identity)

@@ -17,10 +17,12 @@ use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::activity_meter::{ConnectionMeter, PayloadBytes};
 use super::inline_policy::InlinePolicy;
 use super::policing::IdentityBuckets;
 use super::request_trace::RequestTrace;
 use super::{AuthenticatedPeer, ServerState};
+use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError};
 use crate::handshake::HandshakeConnection;
 use crate::limits::ms;
@@ -35,8 +37,10 @@ pub(super) const GOODBYE: Duration = Duration::from_secs(1);
 struct ServerConnection<H> {
     shared: Arc<ServerState<H>>,
     peer: Peer,
+    pass: Option<GatePass>,
     /// Only of a restricted client.
     buckets: Option<Arc<IdentityBuckets>>,
+    meter: ConnectionMeter,
     queue: SendQueue,
     /// Slots for requests in flight.
     slots: Arc<Semaphore>,
@@ -70,7 +74,12 @@ pub(super) async fn serve<H: Handler>(
     stop: CancellationToken,
 ) {
     let AuthenticatedPeer {
-        connection: HandshakeConnection { mut reader, writer },
+        connection:
+            HandshakeConnection {
+                mut reader,
+                writer,
+                pass,
+            },
         peer,
         _place,
     } = greeted;
@@ -83,8 +92,10 @@ pub(super) async fn serve<H: Handler>(
             .identity
             .as_deref()
             .map(|identity| shared.police(identity)),
+        meter: shared.meter.connect(&peer),
         shared,
         peer,
+        pass,
         queue: SendQueue::default(),
         slots: Arc::new(Semaphore::new(slots_total as usize)),
         slots_total,
@@ -165,6 +176,9 @@ impl<H: Handler> ServerConnection<H> {
                 .await
                 .map_err(std::io::Error::from)??
             };
+            if self.pass.as_ref().is_some_and(GatePass::has_expired) {
+                return Ok(());
+            }
             let arrived = Instant::now();
             if request.deadline <= arrived {
                 continue;
@@ -206,12 +220,15 @@ impl<H: Handler> ServerConnection<H> {
             arrived,
         } = received;
         let (kind, deadline) = (request.kind, request.deadline);
+        let received = request.payload.len();
         let unanswered = AbandonOnDrop(&self);
         let handling = self.shared.handler.handle(&self.peer, request);
         let handling = handling.inspect(|_| self.log(kind, arrived));
         let reply = context.scope(handling).await;
         std::mem::forget(unanswered);
         drop(memory);
+        let sent = reply.payload.len();
+        self.meter.count(kind, PayloadBytes { received, sent });
         self.reply(
             reply,
             OutFrame {

@@ -1,5 +1,6 @@
 //! The server.
 
+mod activity_meter;
 mod admission;
 mod connection;
 mod inline_policy;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::AdmissionVerdict;
+use eggs_proto::activity::is_client_program;
 use eggs_proto::hello::PeerRole;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -24,6 +26,7 @@ use crate::frame_reader::ReadError;
 use crate::handshake::{self, HandshakeConnection, HandshakeError};
 use crate::limits::ms;
 use crate::{Credentials, Encryption, Handler, Peer, ServerLimits, socket};
+pub use activity_meter::{ActivityMeter, MetadataOperation};
 pub(crate) use rate_limited_log::RateLimitedLog;
 
 /// Length of the kernel's queue of new connections.
@@ -50,6 +53,7 @@ struct ServerState<H> {
     bytes: Arc<Semaphore>,
     log: Arc<RateLimitedLog>,
     policed: policing::PolicedIdentities,
+    meter: ActivityMeter,
 }
 
 impl<H: Handler> Server<H> {
@@ -81,6 +85,7 @@ impl<H: Handler> Server<H> {
             bytes: Arc::new(Semaphore::new(bytes)),
             log: Arc::default(),
             policed: Default::default(),
+            meter: ActivityMeter::default(),
             limits,
         });
         Ok(Self {
@@ -94,6 +99,13 @@ impl<H: Handler> Server<H> {
     pub fn encrypting(mut self, encryption: Encryption) -> Self {
         let shared = Arc::get_mut(&mut self.shared).expect("connections share it only in `run`");
         shared.encryption = encryption;
+        self
+    }
+
+    /// Counts requests and clients with this meter.
+    pub fn metered(mut self, meter: ActivityMeter) -> Self {
+        let shared = Arc::get_mut(&mut self.shared).expect("connections share it only in `run`");
+        shared.meter = meter;
         self
     }
 
@@ -193,12 +205,13 @@ impl<H: Handler> ServerState<H> {
         socket::configure(&stream)?;
         let wish = self.encryption.wish(address.ip());
         let mut accepted = handshake::accept(stream, &self.credentials, wish).await?;
+        let founding = accepted.pass_gate(&self.credentials).await?;
         let Ok(slot) = self.connections.clone().try_acquire_owned() else {
             self.log.report(address, &"too many connections");
             return Ok(None);
         };
         match &accepted.identity {
-            None => accepted.connection.welcome().await?,
+            None => accepted.connection.welcome(founding).await?,
             Some(identity) => {
                 let verdict = self.admission(identity);
                 accepted.connection.tell_verdict(verdict).await?;
@@ -216,6 +229,7 @@ impl<H: Handler> ServerState<H> {
                 role: accepted.role,
                 identity: accepted.identity,
                 address,
+                is_client: is_client_program(accepted.role, &accepted.program),
                 program: accepted.program,
                 log: self.log.clone(),
             },

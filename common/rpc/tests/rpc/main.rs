@@ -7,6 +7,7 @@ mod common;
 mod breakage;
 mod calls;
 mod encrypted;
+mod foundings;
 mod hostile;
 mod identities;
 mod inline_requests;

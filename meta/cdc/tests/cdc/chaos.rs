@@ -2,6 +2,8 @@
 //! late. Afterwards, some order of the operations must explain all results, and no lock may be
 //! left.
 
+mod recovery;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_cdc::{CdcAnswer, CdcCommand, NextStep, StepOutcome, TransactionOutcome};

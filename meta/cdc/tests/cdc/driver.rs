@@ -28,7 +28,10 @@ fn next(
     monotonic_ms: u64,
 ) -> DriverAction {
     let clocks = DriverClocks {
-        wall: w.now,
+        group: eggs_machine::ClockReading {
+            date: w.now,
+            steady: w.now,
+        },
         monotonic: Duration::from_millis(monotonic_ms),
     };
     driver.next(event, clocks, &w.cdc).unwrap()
@@ -98,7 +101,7 @@ fn the_wait_for_a_locked_name_ends_though_the_clock_was_set_back() {
     else {
         panic!("no report")
     };
-    assert_eq!(header.now, w.now);
+    assert_eq!(header.clock.steady, w.now);
     let event = apply(&mut w, &command);
     let again = next(&w, &mut driver, event, 4);
     assert!(matches!(again, DriverAction::Ask(_)), "{again:?}");
@@ -106,7 +109,10 @@ fn the_wait_for_a_locked_name_ends_though_the_clock_was_set_back() {
     let DriverAction::Propose(header, _) = next(&w, &mut driver, locked, LOCK_WAIT_MS) else {
         panic!("the wait goes on")
     };
-    assert_eq!(header.now, until, "log time agrees that the wait is over");
+    assert_eq!(
+        header.clock.steady, until,
+        "steady time agrees that the wait is over"
+    );
 }
 
 #[test]

@@ -64,10 +64,7 @@ impl World {
     }
 
     pub fn command(&mut self, command: &CdcCommand) -> CdcAnswer {
-        let header = CommandHeader {
-            now: self.now,
-            request: None,
-        };
+        let header = CommandHeader::at(self.now, None);
         let body = command.encode();
         let reply = apply(&CdcMachine, &mut self.cdc, Command { header, body });
         CdcAnswer::decode(&reply).unwrap()
@@ -97,10 +94,7 @@ impl World {
         };
         let store = self.shards.entry(shard).or_default();
         let prepared = eggs_shard::prepare(shard, store, &context, change).unwrap();
-        let header = CommandHeader {
-            now: self.now,
-            request: Some(id),
-        };
+        let header = CommandHeader::at(self.now, Some(id));
         let body = eggs_proto::encode(&prepared?);
         let reply = apply(&ShardMachine { shard }, store, Command { header, body });
         let reply: Result<ShardReply, Refusal> = decode(&reply).unwrap();
@@ -271,7 +265,7 @@ impl World {
     }
 
     /// Files and symlinks that are linked on their shard.
-    fn linked_files(&self) -> BTreeSet<InodeId> {
+    pub fn linked_files(&self) -> BTreeSet<InodeId> {
         let mut found = BTreeSet::new();
         for shard in self.shards.keys() {
             let (after, limit) = (None, 4096);
@@ -368,10 +362,15 @@ impl World {
 
     /// Checks the rules that hold when no transaction is running.
     pub fn check_at_rest(&self, names: &[EntryName]) {
+        assert_eq!(eggs_cdc::stuck(&self.cdc).unwrap(), []);
+        self.check_consistent(names);
+    }
+
+    /// The same, but shards may have refused steps of committed transactions.
+    pub fn check_consistent(&self, names: &[EntryName]) {
         assert_eq!(self.suspects(), []);
         assert_eq!(eggs_cdc::check(&self.cdc).unwrap(), []);
         assert_eq!(self.pending(), []);
-        assert_eq!(eggs_cdc::stuck(&self.cdc).unwrap(), []);
         let directories = self.directories();
         let mut dentries: BTreeMap<InodeId, Vec<InodeId>> = BTreeMap::new();
         for (dir, _) in &directories {

@@ -11,7 +11,6 @@ use eggs_cdc::{
     CdcCommand, DRIVEN_MAX, DrivenTransactions, DriverAction, DriverClocks, DriverEnd, DriverEvent,
     SEARCH_INTERVAL, TransactionDriver, TransactionOutcome,
 };
-use eggs_host::clock;
 use eggs_machine::{Command, CommandHeader, Fault};
 use eggs_proto::TransactionId;
 use eggs_raft::{Group, ProposeError};
@@ -170,7 +169,7 @@ impl TransactionService {
         let mut wait = StepWait::default();
         loop {
             let clocks = DriverClocks {
-                wall: clock::now(),
+                group: group.clock(),
                 monotonic: began.elapsed(),
             };
             let action = match group.read_local(|store| driver.next(event, clocks, store)) {

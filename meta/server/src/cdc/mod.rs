@@ -40,6 +40,7 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
         wake: driver::NewTransactions::default(),
     });
     let service = CdcService {
+        meter: parts.meter.clone(),
         driver: driver.clone(),
         metrics,
         fault: parts.fault.clone(),
@@ -53,7 +54,7 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
         machine: Arc::new(CdcMachine),
         members: parts.members.clone(),
     }];
-    let router = RequestRouter::new(service);
+    let router = RequestRouter::new(service, parts.host.recovery.clone());
     let program = ProgramSpec {
         router: router.clone(),
         groups,

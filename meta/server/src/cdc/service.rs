@@ -6,8 +6,8 @@ use std::time::Instant;
 use eggs_cdc::{CdcAnswer, CdcCommand};
 use eggs_cluster::access::{AccessWatch, AuditLog, needs};
 use eggs_cluster::{ClusterClient, Deadline, QuotaDemand, QuotaVerdict, QuotaWatch};
-use eggs_host::{clock, not_proposed, not_read};
-use eggs_machine::{Command, CommandHeader};
+use eggs_host::{not_proposed, not_read};
+use eggs_machine::Command;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::MetaReply;
@@ -15,7 +15,7 @@ use eggs_proto::{
     CallError, CallResult, ClientIdentity, GroupId, MessageKind, Refusal, RequestId, decode_request,
 };
 use eggs_raft::{Group, Node};
-use eggs_rpc::{Peer, Reply, Request};
+use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
 use eggs_shard::leader::{Admission, admit};
 use eggs_trace::name_request;
 
@@ -31,6 +31,7 @@ use crate::router::MessageService;
 pub(super) struct CdcService {
     pub driver: Arc<TransactionService>,
     pub metrics: CdcMetrics,
+    pub meter: ActivityMeter,
     pub fault: FaultBox,
     pub pause: TransactionPause,
     pub quotas: QuotaWatch,
@@ -60,6 +61,10 @@ impl MessageService for CdcService {
         };
         let seconds = began.elapsed().as_secs_f64();
         self.metrics.request_seconds.observe(seconds);
+        if peer.is_client && !matches!(answer, Err(CallError::NotLeader { .. })) {
+            self.meter
+                .record_latency(MetadataOperation::Change, began.elapsed());
+        }
         self.metrics
             .requests
             .get_or_create(&[("outcome", errors::outcome(&answer))])
@@ -186,10 +191,7 @@ impl CdcService {
         let command = Command {
             // The state machine itself remembers request ids. The reply table would forget long
             // transactions too early.
-            header: CommandHeader {
-                now: clock::now(),
-                request: None,
-            },
+            header: group.header(None),
             body: begin.encode(),
         };
         let reply = group
@@ -221,10 +223,7 @@ async fn repair_parent(
     deadline: Instant,
     repair: &CdcCommand,
 ) -> CallResult<CdcReply> {
-    let header = CommandHeader {
-        now: clock::now(),
-        request: None, // a repeat does no harm
-    };
+    let header = group.header(None); // a repeat does no harm
     let body = repair.encode();
     let reply = group
         .propose(Command { header, body }, deadline)

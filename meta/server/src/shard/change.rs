@@ -4,18 +4,21 @@
 use std::time::Duration;
 
 use eggs_cluster::{QuotaDemand, QuotaVerdict};
-use eggs_host::{clock, not_proposed};
-use eggs_machine::{Command, CommandHeader, StoreRead};
+use eggs_host::not_proposed;
+use eggs_machine::{Command, StoreRead};
+use eggs_proto::damage::DataNews;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ReportTrees, ShardChange, ShardQuery, ShardReply, Touched};
 use eggs_proto::{
-    CallError, CallResult, InodeId, Refusal, RequestId, ShardId, Time, decode, encode,
+    CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, ShardId, Time, decode, encode,
 };
 use eggs_raft::Group;
+use eggs_rpc::clock;
 use eggs_shard::leader::{Admission, admit};
 use eggs_shard::trees::{GATHER, GATHER_QUOTA};
 use eggs_shard::{PrepareContext, ShardCommand, quota_charge};
 
+use super::data_news::WatchedChange;
 use super::schemes::{of_root, sets_root_policy, stored_by};
 use super::service::{RequestContext, ShardService};
 
@@ -30,8 +33,10 @@ impl ShardService {
         caller: RequestContext,
         (id, change): (RequestId, ShardChange),
     ) -> CallResult<ShardReply> {
-        let now = clock::now();
+        clock::wait_for_date().await;
+        let now = clock::date();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
+        let watched = WatchedChange::of(&change);
         let (quota, charged) = self.quota_verdict(group, shard, &change).await?;
         let gather = self.gather_time(&change, charged);
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
@@ -47,10 +52,7 @@ impl ShardService {
         let view = self.cluster.snapshot();
         let keys = |service| view.keys.get(&service).cloned();
         let body = encode(&command);
-        let header = CommandHeader {
-            now,
-            request: Some(id),
-        };
+        let header = group.header(Some(id));
         let reply = group
             .propose(Command { header, body }, caller.deadline)
             .await
@@ -63,6 +65,9 @@ impl ShardService {
         // Schemes without enough disks are noted, too. They matter most.
         if let (Some(used), Ok(_) | Err(Refusal::NoSpace { .. })) = (used, &reply) {
             self.schemes.note(used);
+        }
+        if let Some(news) = watched.and_then(|it| it.news(reply.as_ref().err(), &view.map)) {
+            self.news.note(news);
         }
         let mut reply = reply?;
         self.changed.note(shard, gather);
@@ -116,8 +121,12 @@ impl ShardService {
     /// Notes how files will be stored, so that the registry judges a new cluster by it.
     fn note_root_policy(&self, group: &Group, shard: ShardId, caller: RequestContext) {
         let query = ShardQuery::Directory { dir: InodeId::ROOT };
-        let read = |store: &dyn StoreRead| self.answer_from(store, shard, caller, &query);
+        let read =
+            |store: &dyn StoreRead| self.answer_from(store, (shard, Time(0)), caller, &query);
         if let Ok(ShardReply::Directory(info)) = group.read_local(read) {
+            let mut placing = info.policies.clone();
+            placing.retain(|one| matches!(one.kind(), PolicyKind::Extent | PolicyKind::Class));
+            self.news.note(DataNews::RootPolicies(placing));
             let schemes = of_root(info.policies, &self.cluster.map());
             self.schemes.note_root(schemes);
         }

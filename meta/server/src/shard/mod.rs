@@ -3,6 +3,7 @@
 mod access;
 mod audit;
 mod change;
+mod data_news;
 mod disk_shares;
 mod leader;
 mod peers;
@@ -23,6 +24,7 @@ use crate::launch::{ProcessParts, ProgramSpec};
 use crate::metrics::ShardMetrics;
 use crate::router::RequestRouter;
 use crate::{RunningServer, ServerConfig};
+use data_news::DataReporter;
 use disk_shares::DiskShares;
 use leader::ShardLeaders;
 use peers::ShardPeers;
@@ -35,10 +37,12 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
     let service = ShardService {
         cluster: parts.host.cluster.clone(),
         metrics: ShardMetrics::register(&parts.metrics),
+        meter: parts.meter.clone(),
         fault: parts.fault.clone(),
         changed: ChangedShards::default(),
         shares: DiskShares::default(),
         schemes: SchemesInUse::default(),
+        news: DataReporter::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),
         leaders: ShardLeaders::default(),
@@ -48,7 +52,7 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
         machine: Arc::new(ShardMachine { shard }),
         members: parts.members.clone(),
     });
-    let router = RequestRouter::new(service);
+    let router = RequestRouter::new(service, parts.host.recovery.clone());
     let program = ProgramSpec {
         router: router.clone(),
         groups: groups.collect(),
@@ -58,6 +62,8 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
     let running = parts.launch(program).await?;
     let shares = router.service.shares.clone();
     tokio::spawn(shares.run(cluster.clone(), stop.clone()));
+    let reporting = router.service.news.clone().run(cluster.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(reporting));
     if let Some(node) = router.node.get().cloned() {
         let schemes = router.service.schemes.clone();
         let used = move || schemes.take();

@@ -35,6 +35,7 @@ impl ShardPeers {
         if let Some(group) = self.node.group(group).filter(eggs_raft::Group::is_leader) {
             let caller = RequestContext {
                 origin: PeerRole::Server,
+                is_client: false,
                 deadline: Instant::now() + ATTEMPT,
             };
             let service = &self.router.service;

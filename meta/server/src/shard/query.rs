@@ -1,9 +1,9 @@
 //! Linearizable queries. They read the state without writing to the log.
 
-use eggs_host::{clock, not_read};
+use eggs_host::not_read;
 use eggs_machine::StoreRead;
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{CallError, CallResult, ShardId};
+use eggs_proto::{CallError, CallResult, ShardId, Time};
 use eggs_raft::Group;
 use eggs_shard::QueryContext;
 use eggs_shard::leader::PendingRequest;
@@ -33,12 +33,13 @@ impl ShardService {
         if let ShardQuery::Audit { .. } = query {
             return self.audit(group, shard, caller, query).await;
         }
-        let found = group.read_local(|store| self.look(store, shard, caller, &query))?;
+        let now = steady_time(group, &query);
+        let found = group.read_local(|store| self.look(store, (shard, now), caller, &query))?;
         self.settle((group, shard), caller, &query, found).await
     }
 
     /// Answers a query on any replica. Audits go to the leader, because they keep a replica busy
-    /// for long.
+    /// for long. So do tests of locks, because only the leader sees a deadline pass.
     pub(super) async fn query_any_replica(
         &self,
         group: &Group,
@@ -46,12 +47,16 @@ impl ShardService {
         caller: RequestContext,
         query: ShardQuery,
     ) -> CallResult<ShardReply> {
-        if let ShardQuery::Audit { .. } | ShardQuery::AuditTrees { .. } = query {
+        if let ShardQuery::Audit { .. }
+        | ShardQuery::AuditTrees { .. }
+        | ShardQuery::TestLock { .. } = query
+        {
             return self.query(group, shard, caller, query).await;
         }
         let point = group.ready_to_read_anywhere(caller.deadline).await;
         let point = point.map_err(not_read)?;
-        let look = |store: &dyn StoreRead| self.look(store, shard, caller, &query);
+        let now = steady_time(group, &query);
+        let look = |store: &dyn StoreRead| self.look(store, (shard, now), caller, &query);
         let being_replaced = || {
             let what = "a checkpoint is being installed";
             Err(CallError::Unavailable(what.into()))
@@ -63,11 +68,11 @@ impl ShardService {
     fn look(
         &self,
         store: &dyn StoreRead,
-        shard: ShardId,
+        (shard, now): (ShardId, Time),
         caller: RequestContext,
         query: &ShardQuery,
     ) -> CallResult<QueryOutcome> {
-        let answer = self.answer_from(store, shard, caller, query);
+        let answer = self.answer_from(store, (shard, now), caller, query);
         let pending =
             PendingRequest::query(shard, store, caller.origin, query, answer.as_ref().ok());
         match pending.map_err(|fault| self.fault.report(&fault))? {
@@ -96,13 +101,14 @@ impl ShardService {
             group.ready_to_read(deadline).await.map_err(not_read)
         })
         .await?;
-        group.read_local(|store| self.answer_from(store, shard, caller, query))
+        let now = steady_time(group, query);
+        group.read_local(|store| self.answer_from(store, (shard, now), caller, query))
     }
 
     pub(super) fn answer_from(
         &self,
         store: &dyn StoreRead,
-        shard: ShardId,
+        (shard, now): (ShardId, Time),
         caller: RequestContext,
         query: &ShardQuery,
     ) -> CallResult<ShardReply> {
@@ -111,7 +117,7 @@ impl ShardService {
         let context = QueryContext {
             keys: &keys,
             origin: caller.origin,
-            now: clock::now(),
+            now,
         };
         eggs_shard::query(shard, store, &context, query)
             .map_err(|fault| self.fault.report(&fault))?
@@ -132,7 +138,7 @@ impl ShardService {
             let context = QueryContext {
                 keys: &|_| None, // only certificates need them
                 origin: caller.origin,
-                now: clock::now(),
+                now: Time(0), // an audit checks no deadline
             };
             group.read_local(|store| eggs_shard::query(shard, store, &context, &query))
         });
@@ -140,5 +146,14 @@ impl ShardService {
             .map_err(|_| CallError::Unavailable("the audit was interrupted".into()))?
             .map_err(|fault| self.fault.report(&fault))?
             .map_err(CallError::Refused)
+    }
+}
+
+/// The steady time for a query. Most queries need none, and do not pay for reading it.
+fn steady_time(group: &Group, query: &ShardQuery) -> Time {
+    if eggs_shard::needs_time(query) {
+        group.clock().steady
+    } else {
+        Time(0)
     }
 }

@@ -9,9 +9,10 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
-use eggs_rpc::{Peer, Reply, Request};
+use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
 use eggs_trace::name_request;
 
+use super::data_news::DataReporter;
 use super::disk_shares::DiskShares;
 use super::leader::ShardLeaders;
 use super::schemes::SchemesInUse;
@@ -25,11 +26,14 @@ use crate::router::MessageService;
 pub(super) struct ShardService {
     pub cluster: ClusterClient,
     pub metrics: ShardMetrics,
+    pub meter: ActivityMeter,
     pub fault: FaultBox,
     /// The weight of each disk in placement.
     pub shares: DiskShares,
     /// Erasure schemes in recent use.
     pub schemes: SchemesInUse,
+    /// Refused writes and changed policies, for the health report.
+    pub news: DataReporter,
     /// Shards that may have totals to report.
     pub changed: ChangedShards,
     /// Quotas of directories.
@@ -44,6 +48,8 @@ pub(super) struct ShardService {
 #[derive(Clone, Copy)]
 pub(super) struct RequestContext {
     pub origin: PeerRole,
+    /// Whether the request counts towards the latency that the dashboard shows.
+    pub is_client: bool,
     pub deadline: Instant,
 }
 
@@ -53,6 +59,7 @@ impl MessageService for ShardService {
     async fn serve(&self, node: &Arc<Node>, peer: &Peer, request: Request) -> Reply {
         let caller = RequestContext {
             origin: peer.role,
+            is_client: peer.is_client,
             deadline: request.deadline.into_std(),
         };
         let answer = match peer.identity.as_deref() {
@@ -92,20 +99,19 @@ impl ShardService {
             .ok_or(CallError::NotHosted)?;
         name_request(request.kind());
         let began = Instant::now();
-        let (answer, count, time) = match request {
+        let (answer, operation) = match request {
             ShardRequest::Query(query) | ShardRequest::QueryPlaced { query, .. } => {
                 let answer = self.query(&group, shard, caller, query).await;
-                (answer, &self.metrics.queries, &self.metrics.query_seconds)
+                (answer, MetadataOperation::Query)
             }
             ShardRequest::QueryAny(query) => {
                 let answer = self.query_any_replica(&group, shard, caller, query).await;
-                (answer, &self.metrics.queries, &self.metrics.query_seconds)
+                (answer, MetadataOperation::Query)
             }
             ShardRequest::Change { id, change } | ShardRequest::ChangePlaced { id, change, .. } => {
                 let by = id.client;
                 let answer = self.change_in_turn(&group, shard, caller, by, (id, change));
-                let (answers, time) = (&self.metrics.changes, &self.metrics.change_seconds);
-                (answer.await, answers, time)
+                (answer.await, MetadataOperation::Change)
             }
             ShardRequest::ChangeFor { client, id, change } => {
                 let answer = match caller.origin {
@@ -116,11 +122,11 @@ impl ShardService {
                     }
                     PeerRole::Client => Err(CallError::Forbidden),
                 };
-                (answer, &self.metrics.changes, &self.metrics.change_seconds)
+                (answer, MetadataOperation::Change)
             }
             ShardRequest::Lease(wanted) => {
                 let answer = self.lease(&group, shard, caller, &wanted).await;
-                (answer, &self.metrics.queries, &self.metrics.query_seconds)
+                (answer, MetadataOperation::Query)
             }
             // It is not measured, because it waits on purpose.
             ShardRequest::AwaitRecall(poll) => {
@@ -128,7 +134,15 @@ impl ShardService {
                 return Box::pin(self.await_recall(&group, shard, caller, poll)).await;
             }
         };
-        time.observe(began.elapsed().as_secs_f64());
+        let (count, time) = match operation {
+            MetadataOperation::Query => (&self.metrics.queries, &self.metrics.query_seconds),
+            MetadataOperation::Change => (&self.metrics.changes, &self.metrics.change_seconds),
+        };
+        let took = began.elapsed();
+        time.observe(took.as_secs_f64());
+        if caller.is_client && !matches!(answer, Err(CallError::NotLeader { .. })) {
+            self.meter.record_latency(operation, took);
+        }
         count
             .get_or_create(&[("outcome", errors::outcome(&answer))])
             .inc();

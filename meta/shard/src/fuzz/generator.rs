@@ -234,8 +234,25 @@ impl ChangeGenerator {
     fn healing(&mut self, bench: &Bench) -> C {
         let mut target = self.heal_target(bench);
         if self.below(8) == 0 {
+            return super::relink::draw(self, bench, target);
+        }
+        if self.below(8) == 0 {
             let HealTarget { file, offset, .. } = target;
             return C::AssignToHdd(AssignToHdd { file, offset });
+        }
+        if self.below(6) == 0 {
+            return super::marks(target, self.below(4) as usize);
+        }
+        if self.below(8) == 0 {
+            let (scratch, cookie) = self.file();
+            return C::ConvertExtent(eggs_proto::shard::ConvertExtent {
+                file: target.file,
+                offset: target.offset,
+                seen: target.seen,
+                dir: self.dir(),
+                scratch,
+                cookie,
+            });
         }
         if self.below(2) == 0 {
             return C::BeginHeal(BeginHeal {
@@ -632,6 +649,7 @@ impl ChangeGenerator {
             }),
             _ => C::GarbageErased(GarbageErased {
                 erased: self.erased(),
+                forwarded: Some(BlockId(self.number())),
             }),
         }
     }

@@ -1,6 +1,7 @@
 //! Applies random changes in random order. No change may panic or break an invariant.
 
 mod generator;
+mod relink;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -52,6 +53,7 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             client: 0,
             wanted: generator.range(),
         },
+        Q::Owners { file: inode },
         Q::Directory { dir },
         Q::Snapshots {
             dir,
@@ -187,6 +189,11 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         };
         bench.serve(detach).unwrap();
     }
+    // Nor does it often store a whole extent twice.
+    if seeds.first().is_some_and(|seed| seed % 600 == 150) {
+        bench.create_big_file("b");
+        files.push(bench.create_copies(crate::testing::EXTENT_SIZE, 3));
+    }
     let mut seen = directories(&bench);
     for (at, seed) in seeds.iter().enumerate() {
         let mut generator = ChangeGenerator::new(*seed, &bench, &files);
@@ -237,7 +244,7 @@ proptest! {
     fn bytes_that_are_no_command_are_a_fault_and_not_a_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let machine = ShardMachine { shard: ShardId(0) };
         let mut store = MemoryStore::default();
-        let applied = machine.apply(&mut store, ApplyContext { now: Time(1) }, &bytes);
+        let applied = machine.apply(&mut store, ApplyContext::at(Time(1)), &bytes);
         if decode::<ShardCommand>(&bytes).is_err() {
             assert!(matches!(applied, Err(Fault::Newer(_))));
         }
@@ -266,9 +273,20 @@ proptest! {
                 origin: PeerRole::Server,
                 decision: generator.decision(),
             };
-            let _ = machine.apply(&mut store, ApplyContext { now: Time(1) }, &encode(&command));
+            let _ = machine.apply(&mut store, ApplyContext::at(Time(1)), &encode(&command));
         }
     }
+}
+
+/// Marks the first blocks of an extent as damaged, and the others as intact.
+fn marks(target: eggs_proto::shard::HealTarget, count: usize) -> C {
+    let (damaged, intact) = target.seen.split_at(count.min(target.seen.len()));
+    C::MarkBlocks(eggs_proto::shard::MarkBlocks {
+        file: target.file,
+        offset: target.offset,
+        damaged: damaged.to_vec(),
+        intact: intact.to_vec(),
+    })
 }
 
 /// The fuzz test is only useful if each kind of change sometimes succeeds.

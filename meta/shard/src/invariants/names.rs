@@ -71,6 +71,12 @@ impl AuditWalk<'_> {
             owned: true,
             collecting: false,
             lock: record.lock.map(|lock| lock.transaction),
+            reference: match record.target {
+                DentryTarget::Reference(_, reference) => Some(reference),
+                DentryTarget::Inode(_) | DentryTarget::Placeholder | DentryTarget::Writer(_) => {
+                    None
+                }
+            },
         });
         Ok(())
     }
@@ -100,6 +106,7 @@ impl AuditWalk<'_> {
             owned: record.owned,
             collecting: record.collecting,
             lock: None,
+            reference: record.reference,
         });
         Ok(())
     }

@@ -212,6 +212,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::VisitDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
+        | Q::Owners { .. }
         | Q::FilesOnService { .. }
         | Q::Audit { .. }
         | Q::AuditTrees { .. } => None,
@@ -286,6 +287,10 @@ fn subjects_of(change: &C) -> [Option<DraftSubject>; 2] {
         | C::DropReference(_)
         | C::ReportReferences(_)
         | C::AssignToHdd(_)
+        | C::RelinkExtent(_)
+        | C::DiscardUnnamed(_)
+        | C::MarkBlocks(_)
+        | C::ConvertExtent(_)
         | C::SettleReferences(_) => None,
     };
     [one, None]

@@ -68,7 +68,7 @@ pub(crate) fn append(
     new: &NewExtent,
     placement: &ChosenServices,
 ) -> OpResult<Vec<PlacedBlock>> {
-    let expiry = state.now.plus_ms(CERTIFICATE_MS);
+    let expiry = state.date.plus_ms(CERTIFICATE_MS);
     let named = placement.services.iter().zip(&new.checksums);
     let blocks: Vec<ExtentBlock> = named
         .map(|(service, checksum)| name_block(state, *service, *checksum))

@@ -46,7 +46,7 @@ impl Operation for AddName {
         dir.close(state)?;
         Ok(NewDentry {
             inode: self.file,
-            created: state.now,
+            created: state.name_time,
         })
     }
 }

@@ -1,10 +1,8 @@
-//! Moves log time up to the leader's clock. It changes nothing else, so a repeat does no harm.
+//! Logs the steady time that the leader has counted. It changes nothing else, so a repeat does no
+//! harm.
 //!
-//! Deadlines are checked in log time, because any single clock may be wrong. But log time stands
-//! still while no change is applied. A server whose clock says that a deadline has passed sends
-//! this change first, and then looks again.
-//!
-//! A deposed leader cannot commit the change, so its clock has no effect.
+//! A new leader continues from the steady time of the last command. On an idle shard, the collector
+//! sends this change now and then, so that old versions keep ageing across restarts.
 
 use eggs_proto::shard::AdvanceTime;
 
@@ -30,7 +28,7 @@ mod tests {
     use crate::testing::Bench;
 
     #[test]
-    fn log_time_stands_still_until_it_is_advanced() {
+    fn logged_time_stands_still_until_it_is_advanced() {
         let mut bench = Bench::new();
         bench.create_file("a");
         let before = bench.usage();
@@ -41,6 +39,7 @@ mod tests {
         assert_eq!(bench.serve(AdvanceTime), Ok(ShardReply::Done));
         let after = bench.usage();
         assert_eq!(after.changed, FileTime::from(bench.now));
+        assert_eq!((idle.logged, after.logged), (before.logged, bench.now));
         assert_eq!(after.files, before.files);
     }
 }

@@ -85,7 +85,7 @@ impl Operation for BeginHeal {
                 .ok_or(InvalidArgument::List)?,
             ..layout
         };
-        let expiry = state.now.plus_ms(CERTIFICATE_MS);
+        let expiry = state.date.plus_ms(CERTIFICATE_MS);
         let (mut named, mut placed) = (Vec::new(), Vec::new());
         for (index, service) in chosen {
             let checksum = block_at(&blocks, index)?.checksum;
@@ -193,7 +193,7 @@ fn begin(
         size: 0,
         physical_bytes: 0,
         transient: TransientState {
-            deadline: state.now.plus_ms(TRANSIENT_MS),
+            deadline: state.steady.plus_ms(TRANSIENT_MS),
             cookie: Some(cookie),
             note: format!("healing of {}", target.file),
             pending_extents: 0,

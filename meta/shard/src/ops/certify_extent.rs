@@ -112,7 +112,7 @@ pub(crate) fn certify(
                 state.discard(block_facts(layout, block), record.write_expiry)?;
                 block.state = BlockState::Missing;
             }
-            (BlockState::Stored | BlockState::Missing, _) => {}
+            (BlockState::Stored | BlockState::Missing | BlockState::Damaged, _) => {}
         }
     }
     let stored = blocks.iter().filter(|b| b.state == BlockState::Stored);
@@ -141,11 +141,20 @@ pub(crate) fn check(
             ) => {
                 return Err(ExtentProblem::State.into()); // the block is already in the garbage
             }
-            (ProofVerdict::Genuine, BlockState::Pending | BlockState::Stored) => {}
-            (ProofVerdict::Forged, BlockState::Pending | BlockState::Stored) => {
+            (
+                ProofVerdict::Genuine,
+                BlockState::Pending | BlockState::Stored | BlockState::Damaged,
+            ) => {}
+            (
+                ProofVerdict::Forged,
+                BlockState::Pending | BlockState::Stored | BlockState::Damaged,
+            ) => {
                 return Err(Refusal::BadProof { index }.into());
             }
-            (ProofVerdict::NoKey, BlockState::Pending | BlockState::Stored) => {
+            (
+                ProofVerdict::NoKey,
+                BlockState::Pending | BlockState::Stored | BlockState::Damaged,
+            ) => {
                 return Err(Refusal::Locked.into());
             }
         }

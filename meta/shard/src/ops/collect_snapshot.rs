@@ -73,7 +73,7 @@ fn release(state: &mut ShardState<'_>, key: &SnapshotKey, inode: InodeId) -> OpR
             return state.leave_references(inode, file, left, &key.name.to_string());
         }
         FileLifecycle::Linked { owners, .. } if owners > 1 => return Err(Refusal::Locked.into()),
-        FileLifecycle::Linked { .. } => file.expire(state.now, shorten(key.name.to_string())),
+        FileLifecycle::Linked { .. } => file.expire(state.steady, shorten(key.name.to_string())),
         FileLifecycle::Transient(_) => return Ok(()), // already marked for destruction
     }
     Ok(state.put_file(inode, file)?)

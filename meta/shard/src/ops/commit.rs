@@ -71,7 +71,7 @@ impl Operation for CommitContent {
                 let replacement = Replacement {
                     content: take(state, content, proved)?,
                     place: &place,
-                    old: old_content(&before, keep, state.now),
+                    old: old_content(&before, keep, state.steady),
                 };
                 return state.replace_content(id, (&before, after), replacement);
             }
@@ -111,7 +111,7 @@ fn open(state: &mut ShardState<'_>, commit: &CommitContent) -> OpResult<(FileRec
     };
     let read = state.read();
     if read
-        .lock_conflict((id, commit.client), &[TURN], state.now)?
+        .lock_conflict((id, commit.client), &[TURN], state.steady)?
         .is_some()
     {
         return Err(Refusal::Locked.into());

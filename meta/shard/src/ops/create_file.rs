@@ -36,7 +36,7 @@ impl Operation for CreateFile {
         dir.close(state)?;
         Ok(NewDentry {
             inode,
-            created: state.now,
+            created: state.name_time,
         })
     }
 }

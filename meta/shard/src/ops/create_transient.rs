@@ -47,7 +47,7 @@ pub(crate) fn begin(
         size: 0,
         physical_bytes: 0,
         transient: TransientState {
-            deadline: state.now.plus_ms(TRANSIENT_MS),
+            deadline: state.steady.plus_ms(TRANSIENT_MS),
             cookie: Some(cookie),
             note: shorten(request.note),
             pending_extents: 0,

@@ -33,7 +33,7 @@ impl Operation for DestroyTransient {
         if transient.draft.is_some() && transient.cookie.is_none() {
             return Err(Refusal::NeedsCoordinator.into());
         }
-        if state.now < transient.deadline && !planted(Bug::DestroyWithoutDeadline) {
+        if state.steady < transient.deadline && !planted(Bug::DestroyWithoutDeadline) {
             return Err(Refusal::Changed.into()); // the client has extended the deadline meanwhile
         }
         if let Some(terms) = transient.draft.take()

@@ -86,11 +86,15 @@ impl Operation for FinishHeal {
     }
 }
 
-/// The only extent of the transient file. It has one block per repaired position.
+/// The only extent of the transient file. It has one block per repaired position, and shares none.
 fn made(state: &ShardState<'_>, scratch: InodeId, target: &HealTarget) -> OpResult<ExtentRecord> {
     let mut extents = state.read().extents_until(scratch, u64::MAX, 2)?;
     match (extents.pop(), extents.pop()) {
-        (Some(record), None) if blocks_of(&record) == target.indexes.len() => Ok(record),
+        (Some(record), None)
+            if record.group.is_none() && blocks_of(&record) == target.indexes.len() =>
+        {
+            Ok(record)
+        }
         (_, _) => Err(InvalidArgument::List.into()),
     }
 }

@@ -1,4 +1,5 @@
-//! Removes blocks with a proved erasure from the garbage. A repeat succeeds.
+//! Removes blocks with a proved erasure from the garbage, and forwards that are on disks. A repeat
+//! succeeds.
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{ErasedBlock, GarbageErased};
@@ -39,6 +40,9 @@ impl Operation for GarbageErased {
     }
 
     fn apply(self, state: &mut ShardState<'_>, proved: Vec<BlockFacts>) -> OpResult<()> {
+        if let Some(last) = self.forwarded {
+            state.forget_forwards(last)?;
+        }
         for facts in &proved {
             if planted(Bug::GarbageErasedForgotten) {
                 continue;
@@ -66,7 +70,10 @@ mod tests {
                 .sign(statement, &block.facts),
         };
         let erased = blocks.iter().map(proved).collect();
-        bench.serve(GarbageErased { erased })
+        bench.serve(GarbageErased {
+            erased,
+            forwarded: None,
+        })
     }
 
     #[test]
@@ -100,7 +107,10 @@ mod tests {
         };
         assert_eq!(bench.query(&query), Err(Refusal::Forbidden));
         let erased = Vec::new();
-        let refused = bench.change(GarbageErased { erased });
+        let refused = bench.change(GarbageErased {
+            erased,
+            forwarded: None,
+        });
         assert_eq!(refused, Err(Refusal::Forbidden));
     }
 }

@@ -36,7 +36,7 @@ impl Operation for LinkDirectory {
         parent.close(state)?;
         Ok(NewDentry {
             inode: self.dir,
-            created: state.now,
+            created: state.name_time,
         })
     }
 }

@@ -64,7 +64,7 @@ fn enter(
     dir.close(state)?;
     Ok(NewDentry {
         inode,
-        created: state.now,
+        created: state.name_time,
     })
 }
 

@@ -81,14 +81,16 @@ impl Operation for ReleaseDentry {
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
                 dir.set(state, &self.name, stays.then_some(unlocked))?;
+                let now = state.follow_name(self.dir, &self.name)?;
                 let key = SnapshotKey {
                     hash: self.name.hash_in(self.dir),
                     name: self.name,
-                    created: state.now,
+                    created: now,
                 };
                 let snapshot = SnapshotRecord {
                     inode: file,
-                    removed: state.now,
+                    removed: now,
+                    removed_steady: state.steady,
                     owned: true,
                     collecting: false,
                     reference: None,

@@ -74,7 +74,7 @@ impl Operation for ReplaceBlocks {
             return Err(ExtentProblem::State.into());
         };
         check(blocks, &self.indexes, &replacement)?;
-        let expiry = state.now.plus_ms(CERTIFICATE_MS);
+        let expiry = state.date.plus_ms(CERTIFICATE_MS);
         let mut placed = Vec::new();
         for (index, service) in self.indexes.iter().zip(&replacement.services) {
             let Some(block) = blocks.get_mut(usize::from(*index)) else {

@@ -13,8 +13,8 @@ impl Operation for ScrapTransient {
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         let mut file = OpenTransient::open_expired(state.read(), self.file, self.cookie)?;
-        if state.now < file.transient.deadline {
-            file.transient.deadline = state.now;
+        if state.steady < file.transient.deadline {
+            file.transient.deadline = state.steady;
             state.free_reserved(file.id, &mut file.transient)?;
             file.close_as_it_is(state)?;
         }

@@ -23,7 +23,7 @@ impl Operation for ScrapForeign {
         };
         match file.lifecycle {
             FileLifecycle::Linked { owners: 0, .. } => {
-                file.expire(state.now, String::new());
+                file.expire(state.steady, String::new());
                 state.put_file(self.inode, file)?;
                 Ok(())
             }

@@ -36,11 +36,11 @@ impl Operation for SetLocks {
         if self.continues && !row.iter().any(is_own) {
             return Err(Refusal::Expired.into());
         }
-        let conflict = read.lock_conflict((file, client), &self.locks, state.now)?;
+        let conflict = read.lock_conflict((file, client), &self.locks, state.steady)?;
         if conflict.is_some() && !planted(Bug::ConflictingLockGranted) {
             return Ok(conflict);
         }
-        row.retain(|held| state.now < held.deadline && !is_own(held));
+        row.retain(|held| state.steady < held.deadline && !is_own(held));
         if !self.locks.is_empty() {
             if row.len() >= LOCKS_MAX {
                 return Err(InvalidArgument::List.into());
@@ -50,7 +50,7 @@ impl Operation for SetLocks {
             row.push(ClientLocks {
                 file,
                 client,
-                deadline: state.now.plus_ms(lease_ms),
+                deadline: state.steady.plus_ms(lease_ms),
                 ranges: self.locks,
             });
         }

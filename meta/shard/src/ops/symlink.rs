@@ -53,7 +53,7 @@ impl Operation for CreateSymlink {
         dir.close(state)?;
         Ok(NewDentry {
             inode,
-            created: state.now,
+            created: state.name_time,
         })
     }
 }

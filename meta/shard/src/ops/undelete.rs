@@ -39,7 +39,7 @@ impl Operation for UndeleteFile {
         dir.close(state)?;
         Ok(NewDentry {
             inode: self.inode,
-            created: state.now,
+            created: state.name_time,
         })
     }
 }

@@ -7,6 +7,7 @@ pub(crate) mod extents;
 pub(crate) mod files_on_service;
 pub(crate) mod list;
 pub(crate) mod lookup;
+pub(crate) mod owners;
 mod page;
 pub(crate) mod read_link;
 pub(crate) mod snapshots;

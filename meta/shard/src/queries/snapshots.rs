@@ -33,6 +33,7 @@ pub(crate) fn answer(
         let snapshot = Snapshot {
             key,
             removed: record.removed,
+            removed_steady: record.removed_steady,
             inode: record.inode,
             owned: record.owned,
             collecting: record.collecting,

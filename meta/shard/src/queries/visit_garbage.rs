@@ -1,13 +1,15 @@
 //! Lists blocks in the garbage, with certificates to erase them.
+//!
+//! **Invariant:** a reply with blocks has all forwards that are not yet on disks.
 
 use eggs_proto::shard::{GarbageBlock, ShardReply};
-use eggs_proto::{BlockId, BlockServiceId, ServiceKey, Statement};
+use eggs_proto::{BlockId, BlockServiceId, LIST_ENTRIES_MAX, ServiceKey, Statement};
 
 use super::page::ReplyPage;
 use crate::keys;
 use crate::records::GarbageRecord;
 use crate::result::{OpError, OpReply};
-use crate::state::{KeyRange, StateReader, visit};
+use crate::state::{ForwardRecord, KeyRange, StateReader, visit};
 use eggs_machine::from_bytes;
 
 /// The largest size of an entry, in bytes.
@@ -19,6 +21,19 @@ pub(crate) fn answer(
     limit: u32,
     service_keys: &dyn Fn(BlockServiceId) -> Option<ServiceKey>,
 ) -> OpReply {
+    let mut forwards = ReplyPage::new(LIST_ENTRIES_MAX);
+    let all = KeyRange::from(keys::FORWARDS, Vec::new());
+    visit(read.store, &all, |key, value| {
+        let ForwardRecord(forward) = from_bytes(value)?;
+        Ok::<_, OpError>(forwards.add((keys::parse_forward(key)?, forward), value.len()))
+    })?;
+    if forwards.more {
+        return Ok(ShardReply::Garbage {
+            blocks: Vec::new(),
+            more: false,
+            forwards: forwards.entries,
+        });
+    }
     let from = match after {
         None => Vec::new(),
         Some(last) => keys::after(&keys::garbage(last)),
@@ -44,5 +59,6 @@ pub(crate) fn answer(
     Ok(ShardReply::Garbage {
         blocks: page.entries,
         more: page.more,
+        forwards: forwards.entries,
     })
 }

@@ -38,7 +38,7 @@ pub(crate) fn answer(
     Ok(ShardReply::Transients {
         transients: page.entries,
         more: page.more,
-        now: now.max(read.counters()?.now),
+        now,
     })
 }
 

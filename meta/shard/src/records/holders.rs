@@ -60,6 +60,16 @@ impl FileRecord {
         is_here && self.holders.local.iter().all(|holder| holder.current == 0)
     }
 
+    /// Returns true if all names and old versions of the file are in one directory.
+    ///
+    /// The shard learns of a directory on another shard about a second after the file has moved
+    /// there, and may remember it after the file has left.
+    pub(crate) fn is_only_in(&self, dir: InodeId) -> bool {
+        let FileHolders { local, watchers } = &self.holders;
+        let all = local.iter().map(|holder| &holder.dir).chain(watchers);
+        matches!(self.lifecycle, FileLifecycle::Linked { .. }) && all.eq([&dir])
+    }
+
     /// The directory whose quotas limit the growth of the file: one with a current name of it.
     ///
     /// The shard learns of a directory on another shard about a second after the file has moved

@@ -33,6 +33,15 @@ impl FileRecord {
         }
     }
 
+    /// Returns true if this is replaced content, and the other inode has later content of its file.
+    pub(crate) fn precedes(&self, other_id: InodeId, other: &Self) -> bool {
+        let origin = |file: &Self| file.lineage.and_then(|lineage| lineage.origin);
+        // Replaced content keeps the ctime that its file had until then.
+        let is_younger = other.attributes.ctime > self.attributes.ctime;
+        origin(self)
+            .is_some_and(|file| file == other_id || (origin(other) == Some(file) && is_younger))
+    }
+
     /// The part of [`Self::physical_bytes`] that a later version counts already.
     pub(crate) fn shared_bytes(&self) -> u64 {
         let shared = self.lineage.map_or(0, |lineage| lineage.shared_bytes);

@@ -141,16 +141,17 @@ fn names() {
     let snapshot = SnapshotRecord {
         inode: DIR,
         removed: Time(1),
+        removed_steady: Time(1),
         owned: true,
         collecting: false,
         reference: None,
     };
-    check(&snapshot, expect!["018184808080808004010100"]);
+    check(&snapshot, expect!["01818480808080800401010100"]);
     let linked = SnapshotRecord {
         reference: Some(ReferenceId(5)),
         ..snapshot
     };
-    check(&linked, expect!["01818480808080800401020500"]);
+    check(&linked, expect!["0181848080808080040101020500"]);
     let dentry = DentryRecord {
         target: DentryTarget::Reference(FILE, ReferenceId(5)),
         created: Time(1),

@@ -1,8 +1,10 @@
 //! The garbage: blocks that wait for their erasure.
 
-use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::{BlockFacts, BlockId, BlockState, ExtentBlock, ExtentBody, ExtentLayout, Time};
+use eggs_machine::{Fault, StoredNumber};
+use eggs_proto::{
+    BlockFacts, BlockId, BlockState, ExtentBlock, ExtentBody, ExtentLayout, InvalidArgument, Time,
+};
 
 use super::recount::CountChange;
 use super::{ShardState, StateReader};
@@ -24,9 +26,34 @@ impl StateReader<'_> {
     pub(crate) fn garbage(self, block: BlockId) -> Result<Option<GarbageRecord>, Fault> {
         self.get(keys::GARBAGE, &keys::garbage(block))
     }
+
+    /// The number of relinked extents so far.
+    pub(crate) fn relinks(self) -> Result<u64, Fault> {
+        let known: Option<StoredNumber> = self.get(keys::COUNTERS, keys::RELINKS)?;
+        Ok(known.map_or(0, |number| number.0))
+    }
 }
 
 impl ShardState<'_> {
+    /// Counts a relinked extent.
+    pub(crate) fn count_relink(&mut self) -> Result<(), Fault> {
+        let count = StoredNumber(self.read().relinks()?.wrapping_add(1));
+        self.put(keys::COUNTERS, keys::RELINKS, &count);
+        Ok(())
+    }
+
+    /// Makes sure that no later block gets this number. Refuses a block of another shard.
+    pub(crate) fn count_as_issued(&mut self, block: BlockId) -> Result<(), InvalidArgument> {
+        self.counters.next_block = self.counters.next_block.max((block.0 >> 8) + 1);
+        self.check_issued(block)
+    }
+
+    /// Refuses a block of another shard, and a number that this shard may still give to a block.
+    pub(crate) fn check_issued(&self, block: BlockId) -> Result<(), InvalidArgument> {
+        let is_issued = block.shard() == self.shard && block.0 >> 8 < self.counters.next_block;
+        is_issued.then_some(()).ok_or(InvalidArgument::Range)
+    }
+
     /// Adds a block to the garbage. Clients may write it until `write_expiry`.
     pub(crate) fn discard(&mut self, facts: BlockFacts, write_expiry: Time) -> Result<(), Fault> {
         if self.read().garbage(facts.block)?.is_none() {
@@ -52,7 +79,7 @@ impl ShardState<'_> {
                     let forgotten = match block.state {
                         BlockState::Missing => true,
                         BlockState::Pending => planted(Bug::PendingBlocksForgotten),
-                        BlockState::Stored => false,
+                        BlockState::Stored | BlockState::Damaged => false,
                     };
                     let dropped = planted(Bug::GarbageRecordDropped) && at + 1 == blocks.len();
                     if forgotten || dropped {

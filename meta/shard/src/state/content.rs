@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, ScanDirection, from_bytes};
+use eggs_proto::forward::ForwardCause;
 use eggs_proto::{
     Extent, ExtentBody, FILE_BYTES_MAX, InodeId, InvalidArgument, PAGE_BYTES, Refusal,
     TAIL_BYTES_MAX, Time,
@@ -119,9 +120,20 @@ impl ShardState<'_> {
         let last = self
             .read()
             .last_extents(id, |extent| extent.end() > start)?;
-        let freed = self.cut_extents(id, last, start)?;
+        let freed = self.cut_extents(id, last.clone(), start)?;
         let kept = file.physical_bytes().saturating_sub(freed);
-        self.move_extents(tail.from, (id, start))?;
+        let moved = self.move_extents(tail.from, (id, start))?;
+        let mut new: Vec<Extent> = moved.into_iter().map(|record| record.extent).collect();
+        if let FileContent::Whole(bytes) = &tail.content {
+            new.push(Extent {
+                offset: start,
+                size: tail.size(),
+                body: ExtentBody::Inline(bytes.clone()),
+            });
+        }
+        for old in &last {
+            self.forward_overlaps((id, ForwardCause::Append), &old.extent, &new)?;
+        }
         self.remove_inode(tail.from)?;
         let added = match tail.content {
             FileContent::Extents { physical_bytes, .. } => physical_bytes,
@@ -151,7 +163,7 @@ impl ShardState<'_> {
             if record.extent.offset >= end {
                 freed = freed.saturating_add(record.extent.physical_bytes());
                 // Blocks are erased some time after this, so that reads in progress can finish.
-                record.write_expiry = record.write_expiry.max(self.now);
+                record.write_expiry = record.write_expiry.max(self.date);
                 self.give_up_extent(id, &record)?;
             } else if record.extent.end() > end {
                 record.extent.size = end - record.extent.offset;

@@ -226,7 +226,7 @@ impl OpenDirectory {
             DentryTarget::Reference(..) | DentryTarget::Placeholder | DentryTarget::Writer(_) => {
                 let dentry = DentryRecord {
                     target,
-                    created: state.now,
+                    created: state.follow_name(self.id, name)?,
                     lock: None,
                     cached: None,
                 };
@@ -245,7 +245,7 @@ impl OpenDirectory {
     ) -> OpResult<()> {
         let dentry = DentryRecord {
             target: DentryTarget::Inode(inode),
-            created: state.now,
+            created: state.follow_name(self.id, name)?,
             lock: None,
             cached,
         };
@@ -296,7 +296,7 @@ impl OpenDirectory {
             (Some(inode), _) => Ok(Some(NameOccupant::Inode(inode))),
             (None, DentryTarget::Writer(file)) => {
                 let writes = state.read().reserves(file, self.id, name)?;
-                let alive = writes.is_some_and(|deadline| state.now < deadline);
+                let alive = writes.is_some_and(|deadline| state.steady < deadline);
                 Ok(alive.then_some(NameOccupant::Writer))
             }
             (
@@ -337,6 +337,7 @@ impl OpenDirectory {
         let Some(old) = self.get(state, name)? else {
             return Ok(());
         };
+        let removed = state.follow_name(self.id, name)?;
         self.set(state, name, None)?;
         let Some(inode) = old.inode() else {
             return Ok(());
@@ -354,7 +355,8 @@ impl OpenDirectory {
         };
         let snapshot = SnapshotRecord {
             inode,
-            removed: state.now,
+            removed,
+            removed_steady: state.steady,
             owned: ownership == SnapshotOwnership::Owned,
             collecting: false,
             reference: match old.target {

@@ -97,7 +97,7 @@ impl ShardState<'_> {
         if !transient.reserves.as_ref().is_some_and(is_needed) {
             self.free_reserved(id, transient)?;
         }
-        transient.deadline = self.now.plus_ms(DRAFT_MS);
+        transient.deadline = self.steady.plus_ms(DRAFT_MS);
         transient.draft = Some(Box::new(terms));
         Ok(())
     }
@@ -199,7 +199,7 @@ impl ShardState<'_> {
     ) -> OpResult<CommittedFile> {
         let attributes = file.shown(id);
         if file.size() == 0 || !self.read().keeps_versions(place.dir)? {
-            file.expire(self.now, shorten(place.name.to_string()));
+            file.expire(self.steady, shorten(place.name.to_string()));
             self.put_file(id, file)?;
             return Ok(CommittedFile {
                 attributes,
@@ -230,10 +230,11 @@ impl ShardState<'_> {
         file.lifecycle = FileLifecycle::NAMED;
         file.cache_owner = Some(owner);
         self.put_file(id, file)?;
+        let now = self.follow_name(place.dir, &place.name)?;
         let mut key = SnapshotKey {
             hash,
             name: place.name.clone(),
-            created: self.now,
+            created: now,
         };
         if let Some(mut dentry) = dir.get(self, &place.name)?
             && successor.is_some()
@@ -245,7 +246,8 @@ impl ShardState<'_> {
         }
         let snapshot = SnapshotRecord {
             inode: id,
-            removed: self.now,
+            removed: now,
+            removed_steady: self.steady,
             owned: true,
             collecting: false,
             reference: None,
@@ -257,7 +259,7 @@ impl ShardState<'_> {
 
     fn abandoned(&self, place: &EntryName) -> FileLifecycle {
         FileLifecycle::Transient(TransientState {
-            deadline: self.now.plus_ms(DRAFT_MS),
+            deadline: self.steady.plus_ms(DRAFT_MS),
             cookie: None,
             note: shorten(place.name.to_string()),
             pending_extents: 0,
@@ -295,7 +297,7 @@ impl ShardState<'_> {
         };
         if let (Some(terms), None) = (file.draft(), file.cookie()) {
             let note = shorten(terms.place.name.to_string());
-            file.expire(self.now.plus_ms(TRANSIENT_MS), note);
+            file.expire(self.steady.plus_ms(TRANSIENT_MS), note);
             self.put_file(id, file)?;
         }
         Ok(())

@@ -5,7 +5,8 @@ use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, ScanDirection, from_bytes};
 use eggs_proto::{
-    BlockServiceId, COMMIT_EXTENTS_MAX, Extent, ExtentBlock, ExtentBody, InodeId, Refusal,
+    BlockServiceId, BlockState, COMMIT_EXTENTS_MAX, Extent, ExtentBlock, ExtentBody, InodeId,
+    Refusal,
 };
 
 use super::{KeyRange, ShardState, StateReader, visit};
@@ -199,10 +200,15 @@ impl ShardState<'_> {
 }
 
 /// The block service of each block of an extent; [`BlockServiceId::NOWHERE`] for missing blocks.
+/// A damaged block counts for both.
 pub(crate) fn services(extent: &Extent) -> impl Iterator<Item = BlockServiceId> {
     let blocks = match &extent.body {
         ExtentBody::Blocks { blocks, .. } => blocks.as_slice(),
         ExtentBody::Inline(_) | ExtentBody::Hole => &[],
     };
-    blocks.iter().map(ExtentBlock::whereabouts)
+    let damaged = blocks
+        .iter()
+        .filter(|block| block.state == BlockState::Damaged);
+    let placed = blocks.iter().map(ExtentBlock::whereabouts);
+    placed.chain(damaged.map(ExtentBlock::repair_list))
 }

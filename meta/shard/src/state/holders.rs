@@ -146,7 +146,7 @@ impl ShardState<'_> {
         Ok(TreeReport {
             parent: dir,
             child: file,
-            version: self.now,
+            version: self.log_time,
             totals: TreeTotals {
                 current,
                 old: TreeSums::default(),
@@ -168,7 +168,7 @@ impl ShardState<'_> {
     pub(super) fn want_file(&mut self, dir: InodeId, child: InodeId) {
         if has_reports(child) {
             let key = keys::tree_child(dir, child);
-            self.put(keys::TREE_WANTED, &key, &TreeDirty(self.now));
+            self.put(keys::TREE_WANTED, &key, &TreeDirty(self.log_time));
         }
     }
 

@@ -18,6 +18,7 @@
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
+use eggs_proto::audit::ForeignName;
 use eggs_proto::shard::ReferenceReport;
 use eggs_proto::{FileTime, InodeId, LINKS_MAX, ReferenceId, Refusal, Time};
 
@@ -68,6 +69,16 @@ impl ShardState<'_> {
         self.put(keys::REFERENCES, &keys::reference(file, reference), &named);
     }
 
+    /// Adds a reference of another shard that an audit has found. The caller counts it.
+    pub(crate) fn restore_reference(&mut self, file: InodeId, name: &ForeignName) {
+        let record = ReferenceRecord {
+            named: name.is_current,
+            since: Time(0),
+        };
+        let key = keys::reference(file, name.reference);
+        self.put(keys::REFERENCES, &key, &record);
+    }
+
     /// Removes a reference of another shard. The caller counts it.
     pub(crate) fn remove_reference(&mut self, file: InodeId, reference: ReferenceId) {
         let key = keys::reference(file, reference);
@@ -107,10 +118,10 @@ impl ShardState<'_> {
         note: &str,
     ) -> OpResult<()> {
         match left {
-            _ if planted(Bug::FirstReferenceTakesFile) => file.expire(self.now, String::new()),
+            _ if planted(Bug::FirstReferenceTakesFile) => file.expire(self.steady, String::new()),
             References {
                 owners: 0, away: 0, ..
-            } => file.expire(self.now, shorten(note.into())),
+            } => file.expire(self.steady, shorten(note.into())),
             References {
                 owners: 1, away: 0, ..
             } => file.lifecycle = FileLifecycle::NAMED,
@@ -175,7 +186,7 @@ impl ShardState<'_> {
     fn mark_reference(&mut self, file: InodeId, reference: ReferenceId, change: NameChange) {
         let record = ReferenceRecord {
             named: change == NameChange::Restored,
-            since: self.now,
+            since: self.log_time,
         };
         let key = keys::reference(file, reference);
         self.put(keys::REFERENCES_DIRTY, &key, &record);

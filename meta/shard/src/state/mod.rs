@@ -8,10 +8,12 @@ mod directory;
 mod draft_index;
 mod drafts;
 mod extents;
+mod forwards;
 mod holders;
 mod inodes;
 mod links;
 mod locks;
+mod name_time;
 #[cfg(feature = "next-level")]
 pub(crate) mod next_level;
 mod recount;
@@ -25,8 +27,8 @@ mod versions;
 mod xattrs;
 
 use eggs_machine::bugs::{Bug, impurity, planted};
-use eggs_machine::{Fault, Store, StoreRead, Stored, from_bytes, to_bytes};
-use eggs_proto::{BlockId, InodeId, InodeKind, ShardId, Time};
+use eggs_machine::{ApplyContext, Fault, Store, StoreRead, Stored, from_bytes, to_bytes};
+use eggs_proto::{BlockId, InodeId, InodeKind, Name, ShardId, Time};
 
 use crate::keys;
 use crate::records::ShardCounters;
@@ -37,6 +39,7 @@ pub(crate) use content::ArrivingContent;
 pub(crate) use directory::{NameOccupant, OpenDirectory, SnapshotOwnership};
 pub(crate) use draft_index::{DraftList, listings};
 pub(crate) use extents::services;
+pub(crate) use forwards::ForwardRecord;
 pub(crate) use holders::{has_reports, totals_of_file};
 pub(crate) use inodes::add;
 pub(crate) use links::References;
@@ -88,7 +91,15 @@ impl<'a> StateReader<'a> {
 /// Read and write access for one change.
 pub(crate) struct ShardState<'a> {
     pub(crate) shard: ShardId,
+    /// The clocks, as in [`ApplyContext`].
     pub(crate) now: Time,
+    pub(crate) date: Time,
+    pub(crate) steady: Time,
+    pub(crate) log_time: Time,
+    /// When this change creates and removes names. See `name_time.rs`.
+    pub(crate) name_time: Time,
+    /// The names whose earlier times `name_time` follows already.
+    followed_names: Vec<(InodeId, Name)>,
     store: &'a mut dyn Store,
     counters: ShardCounters,
     recount: Option<RunningRecount>,
@@ -97,13 +108,22 @@ pub(crate) struct ShardState<'a> {
 
 impl<'a> ShardState<'a> {
     /// Begins a change.
-    pub(crate) fn new(shard: ShardId, now: Time, store: &'a mut dyn Store) -> Result<Self, Fault> {
+    pub(crate) fn new(
+        shard: ShardId,
+        clocks: ApplyContext,
+        store: &'a mut dyn Store,
+    ) -> Result<Self, Fault> {
         let read = StateReader::new(shard, &*store);
         let counters = read.counters()?;
         let recount = read.get(keys::COUNTERS, keys::RECOUNT)?;
         Ok(Self {
             shard,
-            now,
+            now: clocks.now,
+            date: clocks.date,
+            steady: clocks.steady,
+            log_time: clocks.log_time,
+            name_time: clocks.now,
+            followed_names: Vec::new(),
             store,
             counters,
             recount_before: recount.clone(),
@@ -113,7 +133,7 @@ impl<'a> ShardState<'a> {
 
     /// Ends an accepted change and writes the counters.
     pub(crate) fn finish(mut self) {
-        self.counters.now = self.now;
+        self.counters.now = self.log_time;
         self.pollute();
         let bytes = to_bytes(&self.counters);
         self.store.put(keys::COUNTERS, keys::USAGE, &bytes);

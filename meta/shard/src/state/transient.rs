@@ -29,7 +29,7 @@ impl OpenTransient {
     /// Opens a file that has not expired.
     pub(crate) fn open(state: &ShardState<'_>, id: InodeId, cookie: Cookie) -> OpResult<Self> {
         let file = Self::open_expired(state.read(), id, cookie)?;
-        let expired = state.now >= file.transient.deadline;
+        let expired = state.steady >= file.transient.deadline;
         if expired && !planted(Bug::ExpiredTransientLinkable) {
             return Err(Refusal::Expired.into());
         }
@@ -126,7 +126,7 @@ impl OpenTransient {
 
     /// Writes the file back with its deadline extended.
     pub(crate) fn close(mut self, state: &mut ShardState<'_>) -> OpResult<()> {
-        self.transient.deadline = state.now.plus_ms(TRANSIENT_MS);
+        self.transient.deadline = state.steady.plus_ms(TRANSIENT_MS);
         self.close_as_it_is(state)
     }
 

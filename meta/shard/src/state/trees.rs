@@ -260,7 +260,7 @@ impl ShardState<'_> {
         if after.sums() == TreeRecord::default().sums() {
             self.store.delete(keys::TREES, &keys::inode(dir));
         } else {
-            let changed = self.now;
+            let changed = self.log_time;
             self.put(
                 keys::TREES,
                 &keys::inode(dir),
@@ -277,7 +277,7 @@ impl ShardState<'_> {
     /// A file reports to its watchers.
     pub(crate) fn mark_tree(&mut self, dir: InodeId) {
         if dir != InodeId::ROOT {
-            let since = TreeDirty(self.now);
+            let since = TreeDirty(self.log_time);
             self.put(keys::TREE_DIRTY, &keys::inode(dir), &since);
         }
     }

@@ -55,7 +55,7 @@ impl StateReader<'_> {
         }
         // The collector may have destroyed a part.
         if let (Some(deadline), None, None) = (file.deadline(), file.cookie(), file.draft())
-            && deadline <= now.max(self.counters()?.now)
+            && deadline <= now
         {
             return Err(Refusal::NoSnapshot.into());
         }
@@ -84,7 +84,7 @@ impl ShardState<'_> {
             && before.size() > 0
             && self.read().keeps_versions(place.dir)?;
         if is_kept {
-            lineage.kept = Some(self.now);
+            lineage.kept = Some(self.steady);
         }
         lineage.shared_bytes = 0;
         let old_extents = self.move_extents(id, (old_id, 0))?;
@@ -111,7 +111,7 @@ impl ShardState<'_> {
             self.keep_version((old_id, old), place, Some(id))?
         } else {
             let note = shorten(place.name.to_string());
-            old.expire(self.now.plus_ms(TRANSIENT_MS), note);
+            old.expire(self.steady.plus_ms(TRANSIENT_MS), note);
             self.put_fresh_inode(old_id, &InodeRecord::File(old));
             None
         };

@@ -5,9 +5,9 @@ use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, EndDraft, ExtentProofs,
     KeepOld, LastContent, NewContent, SaveDraft, ShardQuery, ShardReply,
 };
-use eggs_proto::{ExtentBody, InodeId, Refusal};
+use eggs_proto::{Cookie, ExtentBody, ExtentLayout, InodeId, Refusal, Scheme};
 
-use super::{Bench, NEW, ROOT, name, proofs};
+use super::{Bench, NEW, ROOT, extent_request, name, proofs};
 
 /// A name in root.
 pub(crate) fn place(text: &str) -> EntryName {
@@ -65,6 +65,24 @@ impl Bench {
             proofs: proofs(&placed, 6),
         }]);
         NewContent { file, cookie, last }
+    }
+
+    /// A transient file with one extent in three copies. It is certified with so many of them,
+    /// unless that is 0.
+    pub(crate) fn create_copies(&mut self, size: u64, stored: usize) -> (InodeId, Cookie) {
+        let file = self.create_transient();
+        let mut request = extent_request(file, 0);
+        request.extent.size = size;
+        request.extent.layout =
+            ExtentLayout::for_size(size, Scheme { data: 1, parity: 2 }, 1 << 20);
+        request.extent.checksums.truncate(3);
+        let reply = self.change(request).expect("there is space");
+        let placed: Vec<_> = reply.try_into().expect("blocks");
+        if stored > 0 {
+            let proofs = proofs(&placed, stored)[..3].to_vec();
+            self.certify(file, 0, proofs).expect("the proofs are right");
+        }
+        file
     }
 
     pub(crate) fn commit(

@@ -25,23 +25,30 @@ macro_rules! asset {
     };
 }
 
-const ASSETS: [EmbeddedFile; 17] = [
+const ASSETS: [EmbeddedFile; 24] = [
     asset!("/", HTML, "index.html"),
     asset!("/style.css", CSS, "style.css"),
     asset!("/favicon.svg", SVG, "favicon.svg"),
     asset!("/app.js", SCRIPT, "app.js"),
-    asset!("/dom.js", SCRIPT, "dom.js"),
-    asset!("/words.js", SCRIPT, "words.js"),
-    asset!("/health.js", SCRIPT, "health.js"),
-    asset!("/groups.js", SCRIPT, "groups.js"),
-    asset!("/disks.js", SCRIPT, "disks.js"),
-    asset!("/processes.js", SCRIPT, "processes.js"),
-    asset!("/graphs.js", SCRIPT, "graphs.js"),
+    asset!("/chart.js", SCRIPT, "chart.js"),
+    asset!("/clients.js", SCRIPT, "clients.js"),
     asset!("/console.js", SCRIPT, "console.js"),
+    asset!("/data.js", SCRIPT, "data.js"),
+    asset!("/disks.js", SCRIPT, "disks.js"),
+    asset!("/dom.js", SCRIPT, "dom.js"),
+    asset!("/events.js", SCRIPT, "events.js"),
     asset!("/files.js", SCRIPT, "files.js"),
+    asset!("/graphs.js", SCRIPT, "graphs.js"),
+    asset!("/groups.js", SCRIPT, "groups.js"),
+    asset!("/health.js", SCRIPT, "health.js"),
+    asset!("/hosts.js", SCRIPT, "hosts.js"),
     asset!("/inspect.js", SCRIPT, "inspect.js"),
-    asset!("/policies.js", SCRIPT, "policies.js"),
     asset!("/manage.js", SCRIPT, "manage.js"),
+    asset!("/overview.js", SCRIPT, "overview.js"),
+    asset!("/policies.js", SCRIPT, "policies.js"),
+    asset!("/request.js", SCRIPT, "request.js"),
+    asset!("/table.js", SCRIPT, "table.js"),
+    asset!("/words.js", SCRIPT, "words.js"),
     asset!("/work.js", SCRIPT, "work.js"),
 ];
 

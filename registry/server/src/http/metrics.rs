@@ -13,10 +13,13 @@ eggs_obs::metric_table! {
     pub(crate) struct RegistryMetrics {
         epoch: Gauge = "eggs_registry_map_epoch", "Version of the cluster map";
         age: FloatGauge = "eggs_registry_state_age_seconds", "For how long the applied state has been standing still";
+        backup_age: FloatGauge = "eggs_registry_backup_age_seconds", "Time since the last backup of the metadata; without one, for how long the cluster has run";
         is_leader: Gauge = "eggs_registry_is_leader", "1 if this replica leads";
         severity: Gauge = "eggs_registry_health_severity", "0 ok, 1 degraded, 2 down";
         findings: GaugeBy = "eggs_registry_health_findings", "Findings by severity";
         codes: GaugeBy = "eggs_registry_finding_severity", "Severity of each health code: 0 not found, 1 degraded, 2 down";
+        damaged: GaugeBy = "eggs_registry_damaged_files_count", "Files by state: unreadable, endangered, or old_unreadable for old versions";
+        scrubbed: Gauge = "eggs_registry_scrub_timestamp_seconds", "All shards were scrubbed at this time or later, seconds since 1970; 0 if never";
         services: GaugeBy = "eggs_registry_services_count", "Block services by state";
         slow: Gauge = "eggs_registry_slow_services_count", "Block services found slow, set aside or not";
         groups: GaugeBy = "eggs_registry_groups_count", "Groups by condition; ok and at_risk have a leader";
@@ -35,8 +38,10 @@ impl RegistryMetrics {
         let map = &seen.view.map;
         self.epoch.set(signed(map.epoch.0));
         self.age.set(seen.age.as_secs_f64());
+        self.backup_age.set(seen.view.backup_age_ms as f64 / 1000.0);
         self.is_leader.set(i64::from(seen.is_leader));
         self.show_health(seen);
+        self.show_data(&seen.view.data.status);
         self.show_groups(seen);
         let up = seen.view.nodes.iter().filter(|node| !node.down).count();
         let by_state = [("up", up), ("down", seen.view.nodes.len() - up)];
@@ -49,6 +54,19 @@ impl RegistryMetrics {
         let services = seen.view.services.iter();
         let slow = services.filter(|condition| condition.latency.found_slow);
         self.slow.set(signed(slow.count() as u64));
+    }
+
+    fn show_data(&self, data: &eggs_proto::damage::DataStatus) {
+        for (state, count) in [
+            ("unreadable", data.unreadable),
+            ("endangered", data.endangered),
+            ("old_unreadable", data.old_unreadable),
+        ] {
+            let gauge = self.damaged.get_or_create(&[("state", state)]);
+            gauge.set(signed(count));
+        }
+        let scrubbed = data.scrubbed.map_or(0, |time| time.0 / 1000);
+        self.scrubbed.set(signed(scrubbed));
     }
 
     fn show_health(&self, seen: &AppliedState) {

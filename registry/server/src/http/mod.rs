@@ -6,6 +6,7 @@
 
 mod assets;
 mod connection_limits;
+mod dashboard;
 mod hardening;
 mod limits;
 mod metrics;
@@ -26,7 +27,6 @@ use eggs_console::Console;
 use eggs_rpc::HttpsAcceptor;
 use tokio::net::TcpListener;
 
-use crate::samples::ClusterSample;
 use crate::status::{AppliedState, MapJson, ScrapeTarget};
 pub(crate) use web::HttpContext;
 
@@ -71,7 +71,8 @@ impl HttpServer {
     /// Serves until dropped. Returns only after a fault.
     pub(crate) async fn run(self, web: Arc<HttpContext>, console: Arc<Console>) -> io::Error {
         let plain = connection_limits::GuardedListener::new(self.listener);
-        let everything = router(web.clone(), console.routes());
+        let signed_in = dashboard::operator_routes(web.clone(), console.clone());
+        let everything = router(web.clone(), signed_in.merge(console.routes()));
         let served = match self.tls {
             None => axum::serve(plain, everything).await,
             Some((tls, port)) => tokio::select! {
@@ -99,12 +100,12 @@ fn router(web: Arc<HttpContext>, console: Router) -> Router {
     Router::new()
         .route("/api/v1/status", get(status))
         .route("/api/v1/map", get(map))
-        .route("/api/v1/samples", get(samples))
         .route("/api/v1/targets", get(targets))
         .route("/metrics", get(show_metrics))
         .route("/health/live", get(live))
         .route("/health/ready", get(ready))
         .route("/health/cluster", get(cluster))
+        .merge(dashboard::public_routes())
         .with_state(web)
         .merge(assets::routes())
         .merge(console)
@@ -122,10 +123,6 @@ async fn map(State(web): State<Arc<HttpContext>>) -> Response {
     json(&web, StatusCode::OK, |seen| {
         serde_json::to_vec(&MapJson::new(&seen.view.map))
     })
-}
-
-async fn samples(State(web): State<Arc<HttpContext>>) -> Json<Vec<ClusterSample>> {
-    Json(web.samples())
 }
 
 async fn targets(State(web): State<Arc<HttpContext>>) -> Response {

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use eggs_machine::Fault;
+use eggs_machine::{Fault, StoreRead};
 use eggs_obs::{Health, Metrics};
-use eggs_registry_state::ClusterView;
 use parking_lot::Mutex;
 
 use super::metrics::RegistryMetrics;
 use crate::replica::Replica;
-use crate::samples::{ClusterSample, SampleHistory};
+use crate::samples::{HistoryJson, HistoryRange, SampleHistory};
 use crate::status::AppliedState;
 
 /// State shared by the HTTP handlers.
@@ -41,15 +40,15 @@ impl HttpContext {
         }
     }
 
-    /// The figures of the last 24 hours.
-    pub(super) fn samples(&self) -> Vec<ClusterSample> {
-        self.samples.all()
+    /// The history behind the graphs.
+    pub(super) fn samples(&self, range: HistoryRange) -> HistoryJson {
+        self.samples.to_json(range)
     }
 
     /// Reads the state that this replica has applied.
     pub(super) fn look(&self) -> Result<AppliedState, Fault> {
         let group = &self.replica.group;
-        let view = group.read_local(ClusterView::read)?;
+        let view = group.read_local(|store| self.replica.view(store))?;
         Ok(AppliedState {
             cluster_name: self.replica.cluster_name.clone(),
             node: self.replica.node,
@@ -58,6 +57,15 @@ impl HttpContext {
             age: self.replica.state_age.note(view.map.time, Instant::now()),
             view,
         })
+    }
+
+    /// Reads the applied state, and lets `read` add what only it needs.
+    pub(super) fn look_further<T>(
+        &self,
+        read: impl FnOnce(&dyn StoreRead, &AppliedState) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        let seen = self.look()?;
+        self.replica.group.read_local(|store| read(store, &seen))
     }
 
     /// Returns the reason if the process should be restarted.

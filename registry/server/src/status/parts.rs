@@ -139,7 +139,7 @@ impl LatencyJson {
 }
 
 #[derive(Debug, Serialize)]
-struct ServiceJson {
+pub(super) struct ServiceJson {
     /// Sorts the disks within a domain.
     #[serde(skip)]
     is_flash: bool,
@@ -167,7 +167,11 @@ struct ServiceJson {
 }
 
 impl ServiceJson {
-    fn new(info: &BlockServiceInfo, condition: &ServiceCondition, seen_ago_ms: u64) -> Self {
+    pub(super) fn new(
+        info: &BlockServiceInfo,
+        condition: &ServiceCondition,
+        seen_ago_ms: u64,
+    ) -> Self {
         Self {
             is_flash: info.class == StorageClass::Flash,
             service: info.service.to_string(),

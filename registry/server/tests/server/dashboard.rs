@@ -1,8 +1,9 @@
 //! The page in a real browser: Debian's `chromium`, without a head.
 //!
 //! Skips with a message if `chromium` is missing. `EGGS_SCREENSHOTS=DIR` keeps pictures of the
-//! page: wide, narrow, dark.
+//! pages.
 
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -57,23 +58,27 @@ async fn dom(url: &str) -> String {
     browse(url, &["--dump-dom".to_owned()]).await
 }
 
-async fn keep_pictures(url: &str, dir: &Path) {
-    for (name, size, more) in [
-        ("wide", "1400,2300", None),
-        ("narrow", "390,3600", None),
-        (
-            "dark",
-            "1400,2300",
-            Some("--blink-settings=preferredColorScheme=0"),
-        ),
-    ] {
-        let file = dir.join(format!("dashboard-{name}.png"));
-        let mut options = vec![
-            format!("--screenshot={}", file.display()),
-            format!("--window-size={size}"),
-        ];
-        options.extend(more.map(str::to_owned));
-        browse(url, &options).await;
+/// Keeps pictures of all public pages, if `EGGS_SCREENSHOTS` names a directory.
+pub async fn keep_pictures(address: SocketAddr, cluster: &str, host: &str) {
+    let Some(dir) = std::env::var_os("EGGS_SCREENSHOTS") else {
+        return;
+    };
+    let (wide, host) = ("--window-size=1400,1300", format!("hosts/{host}"));
+    let dark = "--blink-settings=preferredColorScheme=0";
+    let pictures: [(&str, &str, &[&str]); 7] = [
+        ("overview", "", &[wide]),
+        ("narrow", "", &["--window-size=500,2400"]),
+        ("hosts", "hosts", &[wide, dark]),
+        ("host", &host, &[wide]),
+        ("disks", "disks", &[wide]),
+        ("metadata", "metadata", &[wide]),
+        ("events", "events", &[wide]),
+    ];
+    for (name, page, more) in pictures {
+        let file = Path::new(&dir).join(format!("{cluster}-{name}.png"));
+        let mut options = vec![format!("--screenshot={}", file.display())];
+        options.extend(more.iter().map(ToString::to_string));
+        browse(&format!("http://{address}/#/{page}"), &options).await;
     }
 }
 
@@ -117,29 +122,25 @@ async fn a_browser_shows_the_cluster() {
     assert!(page.contains("data-severity=\"down\""));
     assert!(page.contains("Something does not work: "));
     assert!(page.contains("GROUP_WITHOUT_LEADER") && page.contains("BLOCK_SERVICE_STALE"));
-    assert!(page.contains("pgrep -af eggsblocks"));
+    assert!(page.contains("2 processes silent"));
+    assert!(page.contains("28 of 32 active") || page.contains("30 of 32 active"));
+    assert_eq!(count(&page, ">0</text>"), 3, "three graphs with an axis");
+
+    let page = dom(&format!("{url}#/metadata")).await;
     assert_eq!(count(&page, "aria-label=\"shard-"), 256);
-    assert_eq!(count(&page, "\" title=\"shard-"), 256);
     assert_eq!(
         count(&page, "at risk, led by shard"),
-        2 * 171,
-        "as label and as title"
+        171 + 1,
+        "and the chosen one"
     );
     assert!(page.contains("aria-label=\"shard-017: at risk, led by shard2\""));
     assert!(page.contains("aria-label=\"shard-001: no leader"));
-    assert_eq!(count(&page, "<tbody data-domain=\"fd"), 16);
-    assert_eq!(count(&page, "class=\"figures\""), 32);
-    assert!(page.contains("d15c000000000006"));
-    assert_eq!(count(&page, ">stale<"), 2);
-    assert!(page.contains("no writes, I/O errors"));
+
+    let page = dom(&format!("{url}#/hosts/127.0.0.1?filter=stale")).await;
+    assert!(page.contains("d15c000000000006") && !page.contains("d15c000000000008"));
+    assert_eq!(count(&page, ">stale, heard "), 2);
     assert!(page.contains("127.0.0.1:12004") && page.contains(">eggscdc<"));
-    assert!(
-        page.contains("30 of 32") || page.contains("28 of 32"),
-        "disks active"
-    );
-    if let Some(dir) = std::env::var_os("EGGS_SCREENSHOTS") {
-        keep_pictures(&url, Path::new(&dir)).await;
-    }
+    keep_pictures(replicas.http(0), "32", "127.0.0.1").await;
     all.cancel();
     replicas.stop().await;
 }

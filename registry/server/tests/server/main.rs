@@ -5,6 +5,7 @@
 mod support;
 
 mod dashboard;
+mod fleet;
 mod http;
 mod lost;
 mod program;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use eggs_cluster::GroupError;
 use eggs_proto::hello::RenewedIdentity;
+use eggs_proto::location::{LocationClaim, LocationId, ReviewProgress};
 use eggs_proto::registry::{RegistryReply, RegistryRequest, SpaceLevel, SpaceReport};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::sign_in::{DashboardRole, DashboardToken, TokenKind};
@@ -74,6 +75,7 @@ fn forbidden() -> Vec<RegistryRequest> {
     vec![
         RegistryRequest::Keys,
         RegistryRequest::Health,
+        RegistryRequest::Clock { report: None },
         RegistryRequest::Disks,
         RegistryRequest::Upgrade,
         RegistryRequest::Identities,
@@ -116,6 +118,11 @@ fn forbidden() -> Vec<RegistryRequest> {
             groups: Vec::new(),
         },
         RegistryRequest::Retire { id: id(7), node },
+        RegistryRequest::Position { node },
+        RegistryRequest::ReportReplicas {
+            node,
+            report: Default::default(),
+        },
         RegistryRequest::Space {
             id: id(17),
             node,
@@ -124,6 +131,15 @@ fn forbidden() -> Vec<RegistryRequest> {
                 available_bytes: 0,
                 capacity_bytes: 0,
             },
+        },
+        RegistryRequest::Describe {
+            id: id(40),
+            node,
+            description: Default::default(),
+        },
+        RegistryRequest::Activity {
+            node,
+            report: Default::default(),
         },
         RegistryRequest::Pace {
             node,
@@ -163,8 +179,24 @@ fn forbidden() -> Vec<RegistryRequest> {
             id: id(14),
             identity: identity(RenewalRule::ByClient),
         },
+        RegistryRequest::LastKnown,
+        RegistryRequest::LostProcesses,
+        RegistryRequest::NoteRecovery {
+            id: id(60),
+            plan: eggs_proto::recovery::RecoveryPlan {
+                founding: Default::default(),
+                time: eggs_proto::Time(0),
+                groups: Vec::new(),
+                lost: Vec::new(),
+            },
+        },
         RegistryRequest::Settings,
         RegistryRequest::Work,
+        RegistryRequest::Data,
+        RegistryRequest::NoteData {
+            id: id(74),
+            news: eggs_proto::damage::DataNews::OtherPolicy,
+        },
         RegistryRequest::ReportWork {
             node,
             progress: Vec::new(),
@@ -181,6 +213,24 @@ fn forbidden() -> Vec<RegistryRequest> {
             name: "team-a".into(),
         },
         RegistryRequest::RenewIdentity { id: id(16) },
+        RegistryRequest::ClaimLocation {
+            id: id(50),
+            claim: LocationClaim {
+                node,
+                location: LocationId(1),
+                address: String::new(),
+                has_bound_address: false,
+                disks: Vec::new(),
+            },
+        },
+        RegistryRequest::Reviews,
+        RegistryRequest::Reviewed {
+            progress: ReviewProgress {
+                service: disk(1, StorageClass::Hdd),
+                began: eggs_proto::Epoch(1),
+                shards: Vec::new(),
+            },
+        },
     ]
 }
 
@@ -286,6 +336,8 @@ async fn pages_tell_a_restricted_client_no_more_than_others() {
         "/api/v1/status",
         "/api/v1/map",
         "/api/v1/samples",
+        "/api/v1/overview",
+        "/api/v1/events",
         "/api/v1/targets",
         "/metrics",
         "/health/cluster",

@@ -1,11 +1,16 @@
 //! Checks that the schemes in use have enough failure domains, and that these have space.
 
-use eggs_proto::StorageClass;
-use eggs_proto::registry::{HealthFinding, Severity};
+use std::collections::BTreeSet;
+
+use eggs_proto::registry::{HealthFinding, SchemeInUse, Severity};
+use eggs_proto::{Scheme, StorageClass};
 
 use super::finding;
 use super::services::{domains_of, silent_node};
 use crate::{ClassTotals, ClusterTotals, ClusterView, FillLevel, SchemeNeeds};
+
+/// The remedy if the policies of the root directory fit, so that another directory is the cause.
+const LIST_POLICIES: &str = "eggscli policy list";
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let (totals, demands) = (&ClusterTotals::of(&view.map), &view.demands);
@@ -21,20 +26,25 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         ));
         return;
     }
+    let root = &view.data.root_schemes;
     for (class, demand) in demands {
         match totals.classes.get(class) {
             Some(of_class) => {
+                let is_too_wide = |scheme: Scheme| scheme.blocks() > of_class.domains_writable;
                 let remedy = || match silent_node(view, *class) {
                     Some(node) => format!("eggsrun --dir DIR start {node}"),
                     // There are enough, and some take no writes.
                     None if domains_of(view, *class) >= demand.widest.blocks() => {
                         "eggscli disk list".into()
                     }
-                    None => fitting_policy(totals),
+                    None if root.iter().any(|used| is_too_wide(used.scheme)) => {
+                        fitting_policy(totals)
+                    }
+                    None => LIST_POLICIES.into(),
                 };
                 check_domains((*class, demand), of_class, remedy, findings);
             }
-            None => findings.push(missing_class(*class)),
+            None => findings.push(missing_class(*class, root)),
         }
     }
     for (class, of_class) in &totals.classes {
@@ -45,7 +55,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     }
 }
 
-fn missing_class(class: StorageClass) -> HealthFinding {
+fn missing_class(class: StorageClass, root: &BTreeSet<SchemeInUse>) -> HealthFinding {
     let flash_max = match class {
         StorageClass::Hdd => "1T",
         StorageClass::Flash => "0",
@@ -58,7 +68,11 @@ fn missing_class(class: StorageClass) -> HealthFinding {
             format!(
                 "files that a policy puts on {class} go elsewhere or are refused; add such a disk, or use the others only"
             ),
-            format!("eggscli policy set / class {flash_max}"),
+            if root.iter().any(|used| used.class == class) {
+                format!("eggscli policy set / class {flash_max}")
+            } else {
+                LIST_POLICIES.into()
+            },
         ],
     )
 }

@@ -10,6 +10,10 @@ use crate::ClusterView;
 /// A smaller group has no replica to spare by design, so losing none is not a finding.
 const REPLICAS_WITH_SPARE_MIN: usize = 3;
 
+/// The end of a remedy that starts the processes of a majority. For a shell it is a comment.
+pub const IF_LOST: &str =
+    "  # if they are lost for good: eggscli meta recover --cluster-secret-file FILE";
+
 /// The worst condition that holds for a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum GroupCondition {
@@ -56,7 +60,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         let mut groups = Vec::new();
         let mut absent: Vec<NodeId> = Vec::new();
         for (number, (info, condition)) in (0u16..).zip(view.map.groups.iter().zip(&conditions)) {
-            if *condition == trouble {
+            let is_handed_over = view.replicas.handed_over.contains(&GroupId(number));
+            if *condition == trouble && !(trouble == NoLeader && is_handed_over) {
                 groups.push(GroupId(number));
                 absent.extend(info.replicas.iter().filter(|node| !view.is_up(**node)));
             }
@@ -69,6 +74,19 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     }
 }
 
+/// The finding of a process of the registry that hears too few of the others. The registry cannot
+/// put that into its own state.
+pub fn registry_without_quorum(silent: &[NodeId]) -> HealthFinding {
+    let what = format!(
+        "the quorum of the registry is lost; silent: {}",
+        list(silent)
+    );
+    let affects = "no client can start; shards that had replicas on the same hosts do not answer";
+    let remedy = start_command(silent, &[GroupId::REGISTRY]) + IF_LOST;
+    let words = [what, affects.into(), remedy];
+    finding(Severity::Down, "GROUP_WITHOUT_QUORUM", words)
+}
+
 fn describe(
     trouble: GroupCondition,
     groups: &[GroupId],
@@ -76,7 +94,10 @@ fn describe(
 ) -> Option<HealthFinding> {
     let (names, silent) = (named(groups), list(absent));
     let number = count(groups.len(), "group", "groups");
-    let start = start_command(absent, groups);
+    let mut start = start_command(absent, groups);
+    if trouble == GroupCondition::NoQuorum {
+        start.push_str(IF_LOST);
+    }
     let (severity, code, what, affects) = match trouble {
         GroupCondition::Healthy => return None,
         GroupCondition::Missing => (
@@ -111,7 +132,7 @@ fn describe(
 }
 
 /// Names ranges of groups if they are few, else the first groups.
-fn named(groups: &[GroupId]) -> String {
+pub(super) fn named(groups: &[GroupId]) -> String {
     let runs = runs(groups);
     if runs.len() <= NAMED_MAX {
         list(&runs)
@@ -133,7 +154,7 @@ fn runs(groups: &[GroupId]) -> Vec<String> {
         .collect()
 }
 
-fn blocked_operations(groups: &[GroupId]) -> String {
+pub(super) fn blocked_operations(groups: &[GroupId]) -> String {
     let shards = groups
         .iter()
         .filter(|group| group.shard().is_some())

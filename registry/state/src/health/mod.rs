@@ -7,34 +7,53 @@
 //! start NAME`, `DIR/log/NAME.log` or `FILE`. The server replaces these by what works in the
 //! cluster.
 
+mod backup;
 mod capacity;
+mod clocks;
+mod copies;
+mod data;
 mod groups;
+mod left_out;
 mod processes;
 mod rebuilding;
+mod replicas;
 mod services;
 mod space;
 mod words;
 
 pub use groups::GroupCondition;
+pub use groups::{IF_LOST, registry_without_quorum};
+pub use replicas::replica_troubles;
 
 use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
 
 use crate::ClusterView;
 
 /// The codes of all findings, those of the server included, in alphabetical order.
-pub const HEALTH_CODES: [&str; 22] = [
+pub const HEALTH_CODES: [&str; 37] = [
+    "BACKUP_OLD",
     "BLOCK_SERVICE_FENCED",
     "BLOCK_SERVICE_SLOW",
     "BLOCK_SERVICE_STALE",
+    "CLOCK_SKEW",
     "CLUSTER_FULL",
     "CLUSTER_NEARLY_FULL",
+    "COPY_REFUSED",
     "DATA_UNREADABLE",
+    "DISK_MISSING",
+    "DISK_MOVED",
     "DISK_NEARLY_FULL",
+    "DISK_ROLLED_BACK",
     "FAILURE_DOMAINS_BELOW_SCHEME",
     "FENCE_GUARD",
+    "FILES_ENDANGERED",
+    "FILES_UNREADABLE",
     "GC_DOWN",
+    "GROUP_FORKED",
     "GROUP_NOT_REGISTERED",
     "GROUP_QUORUM_AT_RISK",
+    "GROUP_REPLICAS_LOST",
+    "GROUP_STALLED",
     "GROUP_WITHOUT_LEADER",
     "GROUP_WITHOUT_QUORUM",
     "METADATA_DISK_FULL",
@@ -42,9 +61,13 @@ pub const HEALTH_CODES: [&str; 22] = [
     "NO_BLOCK_SERVICES",
     "REGISTRY_OUT_OF_TOUCH",
     "REGISTRY_WITHOUT_LEADER",
+    "REPLICA_DIFFERS",
+    "REPLICA_LAGGING",
     "REPLICA_REBUILDING",
+    "REPLICA_UNVERIFIED",
     "SLOW_GUARD",
     "STORAGE_CLASS_MISSING",
+    "WRITES_REFUSED",
 ];
 
 /// Checks the whole cluster.
@@ -53,9 +76,15 @@ pub fn health(view: &ClusterView) -> HealthReport {
     groups::check(view, &mut findings);
     processes::check(view, &mut findings);
     rebuilding::check(view, &mut findings);
+    left_out::check(view, &mut findings);
+    replicas::check(view, &mut findings);
     services::check(view, &mut findings);
+    copies::check(view, &mut findings);
     space::check(view, &mut findings);
     capacity::check(view, &mut findings);
+    clocks::check(view, &mut findings);
+    data::check(view, &mut findings);
+    backup::check(view, &mut findings);
     HealthReport::of(findings)
 }
 

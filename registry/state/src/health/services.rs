@@ -50,10 +50,10 @@ fn first_node(services: &[&BlockServiceInfo]) -> Option<NodeId> {
     services.iter().map(|info| info.node).min()
 }
 
-/// The first process with a silent disk of a class.
+/// The first process that is down and has a disk of a class.
 pub(super) fn silent_node(view: &ClusterView, class: StorageClass) -> Option<NodeId> {
     first_node(&disks_where(view, |info, condition| {
-        info.class == class && condition.stale
+        info.class == class && condition.stale && !view.is_up(info.node)
     }))
 }
 
@@ -65,7 +65,10 @@ pub(super) fn domains_of(view: &ClusterView, class: StorageClass) -> usize {
 }
 
 fn stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
-    let services = disks_where(view, |_, condition| condition.stale);
+    // The silent disks of a running process are `DISK_MISSING`.
+    let services = disks_where(view, |info, condition| {
+        condition.stale && !view.is_up(info.node)
+    });
     let Some(node) = first_node(&services) else {
         return;
     };
@@ -106,7 +109,10 @@ fn unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
                 disks(&lost)
             ),
             "parts of files cannot be read until enough of these disks are back".into(),
-            format!("eggsrun --dir DIR start {node}"),
+            match lost.iter().find(|info| !view.is_up(info.node)) {
+                Some(info) => format!("eggsrun --dir DIR start {}", info.node),
+                None => format!("tail DIR/log/{node}.log"),
+            },
         ],
     ));
 }

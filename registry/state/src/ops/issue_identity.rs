@@ -9,8 +9,7 @@ use crate::record::ClientIdentityRecord;
 use crate::tables::{self, CLIENT_IDENTITIES};
 use crate::transaction::{CommandError, Transaction};
 
-/// How long an identity stays in the list after all its credentials have expired, in milliseconds
-/// of log time.
+/// How long an identity stays in the list after all its credentials have expired, in milliseconds.
 const KEPT_MS: u64 = 30 * 24 * 3600 * 1000;
 
 /// Notes the identity and chooses the serial number of the credential. Earlier credentials stay
@@ -26,7 +25,8 @@ pub(crate) fn issue_identity(
     let mut count = 0;
     let all = tables::list::<Checksum, ClientIdentityRecord>(tx.store, CLIENT_IDENTITIES)?;
     for (key, record) in all {
-        if record.expires_max.plus_ms(KEPT_MS) < tx.now {
+        // By the date alone, a jump ahead and back would undo a revocation.
+        if record.expires_max.plus_ms(KEPT_MS) < tx.now && record.expires_steady < tx.steady {
             tables::remove(tx.store, CLIENT_IDENTITIES, key);
         } else {
             count += 1;
@@ -58,6 +58,7 @@ pub(crate) fn issue_identity(
             valid_from,
         },
         expires_max,
+        expires_steady: tx.steady.plus_ms(expires_max.ms_since(tx.now)),
     };
     tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
     Ok(identity)

@@ -73,7 +73,7 @@ pub(crate) fn name_successor(
     let successor = SuccessorRecord {
         node,
         incarnation: lost.incarnation,
-        since: tx.now,
+        since: tx.steady,
     };
     tables::put(tx.store, SUCCESSORS, current, &successor);
     let identity = IdentityRecord {
@@ -129,8 +129,8 @@ fn wait_for(
     }
     if let Some(record) = chain.last {
         let until = record.since.plus_ms(SUCCESSION_PAUSE_MS);
-        if tx.now < until {
-            let ms = until.ms_since(tx.now);
+        if tx.steady < until {
+            let ms = until.ms_since(tx.steady);
             return Ok(Some(SuccessionWait::TooSoon { ms }));
         }
     }

@@ -10,6 +10,7 @@ use eggs_proto::{BlockServiceId, GroupId, NodeId, ServiceState};
 use crate::disk_latency::DiskLatency;
 use crate::fill_level::FillChange;
 use crate::record::{GroupRecord, NodeRecord, ServiceRecord};
+use crate::replicas::HandoverRecord;
 use crate::tables::{self, GROUPS, NODES};
 use crate::transaction::Transaction;
 use crate::{Beat, ELAPSED_MS_MAX, Observation, redundancy_guard, schemes, services};
@@ -74,6 +75,13 @@ fn note_leaders(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resul
             Some(_) | None => claimed,
         };
         if leader != record.leader {
+            if leader.is_some() {
+                tables::remove(tx.store, tables::HANDOVERS, group);
+            } else {
+                let since_ms = tx.cluster.observed_ms;
+                let handover = HandoverRecord { since_ms };
+                tables::put(tx.store, tables::HANDOVERS, group, &handover);
+            }
             record.leader = leader;
             tables::put(tx.store, GROUPS, group, &record);
             tx.advance_epoch();

@@ -6,6 +6,7 @@ use eggs_proto::registry::ServiceRegistration;
 use eggs_proto::{GroupId, InvalidArgument, NodeId, ProcessRole, Refusal};
 
 use super::note_program::check_program;
+use super::review_disk::{ReviewCause, begin_review};
 use crate::record::{
     GroupRecord, IdentityRecord, IdentityState, KeyRecord, MembersRecord, NodeRecord,
     ServiceRecord, SuccessorRecord,
@@ -143,6 +144,12 @@ fn register_service(
         return Err(Refusal::Exists.into()); // the id belongs to another disk
     }
     let known = services::get(tx.store, new.service)?;
+    if known
+        .as_ref()
+        .is_some_and(|known| known.domain != new.domain)
+    {
+        begin_review(tx, new.service, ReviewCause::Moved)?;
+    }
     let record = match known {
         Some(known) => move_service(tx, known, node, &new),
         None if tx.cluster.services >= SERVICES_MAX => {

@@ -2,12 +2,19 @@
 
 use eggs_proto::{GroupId, NodeId, Refusal};
 
+use super::note_recovery::forget_lost;
 use crate::record::{GroupRecord, IdentityRecord, IdentityState, NodeRecord};
-use crate::tables::{self, GROUPS, IDENTITIES, METRICS, NODES, PROGRAMS, SPACE};
+use crate::tables::{self, GROUPS, HOSTS, IDENTITIES, METRICS, NODES, PROGRAMS, SPACE};
 use crate::transaction::{CommandError, Transaction};
 
-/// Removes a process without replicas from the map. Its name is never used again.
+/// Retires a process that another one has replaced.
 pub(crate) fn retire(tx: &mut Transaction<'_>, node: NodeId) -> Result<(), CommandError> {
+    retire_process(tx, node)?;
+    Ok(forget_lost(tx.store, node)?)
+}
+
+/// Removes a process without replicas from the map. Its name is never used again.
+pub(super) fn retire_process(tx: &mut Transaction<'_>, node: NodeId) -> Result<(), CommandError> {
     let groups: Vec<(GroupId, GroupRecord)> = tables::list(tx.store, GROUPS)?;
     if groups
         .iter()
@@ -23,7 +30,10 @@ pub(crate) fn retire(tx: &mut Transaction<'_>, node: NodeId) -> Result<(), Comma
     if known.is_some() {
         tables::remove(tx.store, NODES, node);
         tables::remove(tx.store, SPACE, node);
+        tables::remove(tx.store, tables::PROCESS_LOCATIONS, node);
+        tables::remove(tx.store, tables::REPLICAS, node);
         tables::remove(tx.store, METRICS, node);
+        tables::remove(tx.store, HOSTS, node);
         tables::remove(tx.store, PROGRAMS, node);
         tx.cluster.nodes = tx.cluster.nodes.saturating_sub(1);
         tx.advance_epoch();

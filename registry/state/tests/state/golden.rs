@@ -51,6 +51,15 @@ fn everything() -> Registry {
         }],
     };
     registry.command(&note).unwrap();
+    registry.command(&crate::events::describe(0, 1)).unwrap();
+    registry.command(&crate::events::describe(0, 2)).unwrap();
+    let load = RegistryCommand::NoteActivity(Default::default());
+    registry.command(&load).unwrap();
+    let view = registry.view();
+    let mut events = eggs_registry_state::detect_events(&registry.store, &view, &[]).unwrap();
+    events.drain(1..events.len() - 1); // those of one process and of one disk
+    let events = RegistryCommand::NoteEvents(events);
+    registry.command(&events).unwrap();
     registry
 }
 

@@ -30,6 +30,13 @@ struct Described {
 
 const CODES: &[Described] = &[
     Described {
+        code: "BACKUP_OLD",
+        severity: "degraded",
+        meaning: "The last backup of the metadata is more than 50 hours old, or the cluster has run that long without one.",
+        effect: "Everything works. If all replicas of the metadata were lost, all files since the last backup would be lost.",
+        action: "[Take a backup](backup.md). If the timer should have done so, `journalctl -u eggsfs-backup` shows why it failed.",
+    },
+    Described {
         code: "BLOCK_SERVICE_FENCED",
         severity: "degraded",
         meaning: "A write or `fsync` failed on a disk. The disk accepts no new blocks.",
@@ -51,9 +58,16 @@ const CODES: &[Described] = &[
         action: "`eggsrun --dir DIR start blocks3`",
     },
     Described {
+        code: "CLOCK_SKEW",
+        severity: "degraded",
+        meaning: "The clock of a server or collector differs from the date of the cluster by more than ten seconds.",
+        effect: "The process uses the date of the cluster. Mounts on its host give files wrong dates.",
+        action: "`eggscli clock status` names the hosts. [Correct their clocks](clocks.md).",
+    },
+    Described {
         code: "CLUSTER_FULL",
         severity: "down",
-        meaning: "All disks of a class are full.",
+        meaning: "Too few disks of a class have more than 64 MiB free.",
         effect: "Writes fail with `ENOSPC`. Reading, deleting and healing work.",
         action: "`eggscli du /` shows how much old versions hold. Delete files, or [keep old versions for a shorter time](../use/policies.md), or add disks.",
     },
@@ -65,11 +79,32 @@ const CODES: &[Described] = &[
         action: "As for `CLUSTER_FULL`.",
     },
     Described {
+        code: "COPY_REFUSED",
+        severity: "degraded",
+        meaning: "The registry refused the clone of a running process or disk.",
+        effect: "The clone takes over if it starts while its original is down.",
+        action: "[Stop the clone and erase it](copies.md#add-a-host-that-was-cloned).",
+    },
+    Described {
         code: "DATA_UNREADABLE",
         severity: "down",
         meaning: "More failure domains with blocks are silent than an erasure scheme in use has parity blocks.",
         effect: "Reads of some files fail, until enough of these disks are back.",
         action: "Start the `eggsblocks` processes that are down. If the collector had rebuilt the blocks of disks that will never return, tell the cluster: `eggscli disk set SERVICE decommissioned`.",
+    },
+    Described {
+        code: "DISK_MISSING",
+        severity: "degraded",
+        meaning: "A running process finds its disk unmounted, emptied, replaced or hung.",
+        effect: "As for `BLOCK_SERVICE_STALE`.",
+        action: "`grep -i error DIR/log/blocks3.log` shows the path. [Bring the disk back](copies.md#bring-back-a-missing-disk).",
+    },
+    Described {
+        code: "DISK_MOVED",
+        severity: "degraded",
+        meaning: "A disk has changed its failure domain.",
+        effect: "Files may survive fewer losses until the collector has spread their blocks.",
+        action: "Wait. `eggscli gc damaged` lists the files. See [Move disks](copies.md#move-disks-to-another-host).",
     },
     Described {
         code: "DISK_NEARLY_FULL",
@@ -79,11 +114,18 @@ const CODES: &[Described] = &[
         action: "`df -h` shows whether other files fill the disk. Delete these, or add disks.",
     },
     Described {
+        code: "DISK_ROLLED_BACK",
+        severity: "degraded",
+        meaning: "A disk has returned in an older state, or as a copy.",
+        effect: "Files may lack blocks until the collector has rebuilt them.",
+        action: "Wait, and reset no other disk. `eggscli gc status` shows whether repair runs.",
+    },
+    Described {
         code: "FAILURE_DOMAINS_BELOW_SCHEME",
         severity: "degraded or down",
         meaning: "Fewer failure domains accept blocks than an erasure scheme needs. A scheme counts for 48 hours after its last use.",
         effect: "Degraded: new files have fewer parity blocks at first. Down: new files with this scheme cannot be written.",
-        action: "Start the `eggsblocks` processes that are down. On a small cluster, [set a narrower scheme](../use/policies.md).",
+        action: "Start the `eggsblocks` processes that are down. On a small cluster, [set a narrower scheme](../use/policies.md); `eggscli policy list` shows where one is set.",
     },
     Described {
         code: "FENCE_GUARD",
@@ -93,11 +135,32 @@ const CODES: &[Described] = &[
         action: "Look for one common cause, such as a controller or a driver: `grep -i error DIR/log/blocks3.log`.",
     },
     Described {
+        code: "FILES_ENDANGERED",
+        severity: "degraded",
+        meaning: "Files have missing or damaged blocks, blocks on silent disks, or two blocks in one failure domain.",
+        effect: "These files survive fewer losses than their erasure scheme promises, until the collector has repaired them.",
+        action: "`eggscli gc damaged` lists them. See [Damaged files](damaged-files.md).",
+    },
+    Described {
+        code: "FILES_UNREADABLE",
+        severity: "down",
+        meaning: "Files have lost more blocks than they have parity.",
+        effect: "Reads of these files fail with `EIO`.",
+        action: "`eggscli gc damaged` lists them. Bring back their disks, or [replace the files](damaged-files.md).",
+    },
+    Described {
         code: "GC_DOWN",
         severity: "degraded",
         meaning: "No garbage collector has sent a heartbeat for 8 seconds.",
         effect: "Deleted files keep their space, and lost blocks are not rebuilt.",
         action: "`eggsrun --dir DIR start gc0`",
+    },
+    Described {
+        code: "GROUP_FORKED",
+        severity: "down",
+        meaning: "A host was reset to a snapshot, and its groups went on without changes that they had acknowledged. One replica still has them.",
+        effect: "Clients do not see these changes. That replica keeps its data and takes no part.",
+        action: "[Choose a history](reset-host.md#choose-a-history).",
     },
     Described {
         code: "GROUP_NOT_REGISTERED",
@@ -114,9 +177,23 @@ const CODES: &[Described] = &[
         action: "`eggsrun --dir DIR start shard1`. If its host is gone for good, [replace the process](by-hand.md#later).",
     },
     Described {
+        code: "GROUP_REPLICAS_LOST",
+        severity: "degraded",
+        meaning: "A recovery has founded groups anew without some processes, which are not replaced yet.",
+        effect: "Everything works, but the metadata has fewer copies, perhaps only one.",
+        action: "[Start new processes](lost-quorum.md#start-new-hosts), and replace each lost one with `eggscli meta replace`.",
+    },
+    Described {
+        code: "GROUP_STALLED",
+        severity: "down",
+        meaning: "The leader of a metadata group runs, but has made no progress for ten seconds.",
+        effect: "Operations on its files wait.",
+        action: "Check the disks of its replicas, and the network between them.",
+    },
+    Described {
         code: "GROUP_WITHOUT_LEADER",
         severity: "down",
-        meaning: "A metadata group is electing a leader.",
+        meaning: "A metadata group is electing a leader. A handover of up to five seconds does not count.",
         effect: "Operations on its files wait, usually for less than a second.",
         action: "If it lasts for more than a minute, `eggscli meta status GROUP` shows which replica lags.",
     },
@@ -125,7 +202,7 @@ const CODES: &[Described] = &[
         severity: "down",
         meaning: "A metadata group has lost the majority of its replicas.",
         effect: "Operations on its files wait until they time out.",
-        action: "Start the processes that the finding names. If their disks are lost, [restore a backup](backup.md).",
+        action: "Start the processes that the finding names. If they are lost for good, [recover from the survivors](lost-quorum.md).",
     },
     Described {
         code: "METADATA_DISK_FULL",
@@ -160,7 +237,21 @@ const CODES: &[Described] = &[
         severity: "down",
         meaning: "The registry has no leader.",
         effect: "Files stay usable. Changes of the cluster map wait.",
-        action: "`eggsrun --dir DIR status`, then start the registry processes that are down.",
+        action: "`eggsrun --dir DIR status`, then start the registry processes that are down. If a majority is lost for good, [recover from the survivors](lost-quorum.md).",
+    },
+    Described {
+        code: "REPLICA_DIFFERS",
+        severity: "degraded",
+        meaning: "The replicas of a group have different rows.",
+        effect: "A wrong replica may give wrong answers.",
+        action: "`eggscli meta verify` names it. If a majority agrees, it is rebuilt within minutes. Otherwise [replace it](by-hand.md#later).",
+    },
+    Described {
+        code: "REPLICA_LAGGING",
+        severity: "degraded",
+        meaning: "A replica is ten seconds behind its leader, or does not answer it.",
+        effect: "Its group tolerates one failure less.",
+        action: "[Watch it catch up](catch-up.md).",
     },
     Described {
         code: "REPLICA_REBUILDING",
@@ -168,6 +259,13 @@ const CODES: &[Described] = &[
         meaning: "A metadata process lost its data. The other replicas are rebuilding it.",
         effect: "Everything works. Until the end, its groups tolerate one failure less.",
         action: "`eggscli meta status` shows the progress. No action is needed.",
+    },
+    Described {
+        code: "REPLICA_UNVERIFIED",
+        severity: "degraded",
+        meaning: "A running replica gave no digest in three comparisons.",
+        effect: "Wrong rows in it would go unnoticed.",
+        action: "Check its log, and the speed of its disk.",
     },
     Described {
         code: "SLOW_GUARD",
@@ -182,6 +280,13 @@ const CODES: &[Described] = &[
         meaning: "A policy stores files on a class of disks, HDD or flash, but there is no such disk.",
         effect: "These files go to the other class, or their writes fail.",
         action: "Start `eggsblocks` with `--disk hdd:PATH` or `--disk flash:PATH`, or [change the policy](../use/policies.md).",
+    },
+    Described {
+        code: "WRITES_REFUSED",
+        severity: "degraded or down",
+        meaning: "Down: too few disks have room for a block plus 64 MiB. Degraded: in the last 20 seconds, disks with room refused a writer or did not answer it.",
+        effect: "Writes fail with `ENOSPC`.",
+        action: "`eggscli disk list` shows the free space. If there is enough, read the logs of the writer and of `eggsblocks`.",
     },
 ];
 

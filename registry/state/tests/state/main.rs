@@ -4,6 +4,9 @@
 
 mod support;
 
+mod copies;
+mod data;
+mod events;
 mod golden;
 mod health;
 mod health_page;
@@ -11,6 +14,7 @@ mod identities;
 mod members;
 mod properties;
 mod register;
+mod replicas;
 mod schemes;
 mod silence;
 mod slow;

@@ -1,7 +1,9 @@
 //! Identities of processes, voters of groups, and retired processes.
 
+use eggs_proto::founding::Founding;
 use eggs_proto::meta::GroupMembers;
-use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal};
+use eggs_proto::recovery::{LostProcess, NewGroup, RecoveryPlan};
+use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal, Time};
 use eggs_registry_state::RegistryCommand;
 
 use crate::support::{Registry, blocks, replica_registration, shard_node};
@@ -128,4 +130,40 @@ fn only_who_votes_nowhere_retires_and_nobody_comes_back() {
         node: shard_node(9),
     };
     assert_eq!(registry.refusal(&stranger), Refusal::NotFound);
+}
+
+#[test]
+fn a_recovery_retires_the_lost_and_health_names_them_until_they_are_replaced() {
+    let mut registry = registered(0..3);
+    accept(&mut registry, reported(900, &[0, 1, 2]));
+    let lost = |index| LostProcess {
+        node: shard_node(index),
+        groups: vec![GROUP],
+    };
+    let recovery = || {
+        RegistryCommand::NoteRecovery(RecoveryPlan {
+            founding: Founding::default().after_recovery(1),
+            time: Time(0),
+            groups: vec![NewGroup {
+                group: GROUP,
+                founder: shard_node(0),
+                term: 5,
+                voters: vec![shard_node(0)],
+            }],
+            lost: vec![lost(1), lost(2), lost(9)],
+        })
+    };
+    accept(&mut registry, recovery());
+    assert_eq!(replicas(&registry), [0]);
+    assert_eq!(registry.view().map.nodes.len(), 1);
+    assert_eq!(registry.refusal(&claim(9, 1)), Refusal::Exists);
+    // The log of the founder is shorter than that of the lost majority.
+    accept(&mut registry, reported(20, &[0, 3]));
+    accept(&mut registry, recovery());
+    assert_eq!(replicas(&registry), [0, 3]);
+    for node in [1, 2, 9].map(shard_node) {
+        assert!(registry.codes().contains(&"GROUP_REPLICAS_LOST".into()));
+        accept(&mut registry, RegistryCommand::Retire { node });
+    }
+    assert!(!registry.codes().contains(&"GROUP_REPLICAS_LOST".into()));
 }

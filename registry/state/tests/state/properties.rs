@@ -143,10 +143,7 @@ fn what_matters(map: &ClusterMap) -> ClusterMap {
 
 /// Applies a command. A command of a newer program changes nothing, since its replica stops.
 fn apply(store: &mut MemoryStore, now: u64, body: &[u8]) {
-    let header = CommandHeader {
-        now: Time(now),
-        request: None,
-    };
+    let header = CommandHeader::at(Time(now), None);
     let commands = vec![Command {
         header,
         body: body.to_vec(),

@@ -134,10 +134,7 @@ impl Registry {
 
     pub fn apply(&mut self, request: Option<RequestId>, body: Vec<u8>) -> RegistryOutcome {
         self.clock += 1;
-        let header = CommandHeader {
-            now: Time(self.clock),
-            request,
-        };
+        let header = CommandHeader::at(Time(self.clock), request);
         let entry = Entry {
             commands: vec![Command { header, body }],
         };
@@ -202,6 +199,10 @@ impl Registry {
 
 /// The forms of a remedy that the server adapts to the cluster.
 fn assert_command(remedy: &str) {
+    if let Some((first, comment)) = remedy.split_once("  # ") {
+        let (_, second) = comment.split_once(": ").expect("a second command");
+        return [first, second].into_iter().for_each(assert_command);
+    }
     let begins = [
         "eggsrun --dir DIR start ",
         "tail DIR/log/",

@@ -115,7 +115,7 @@ fn a_process_that_is_gone_does_not_hold_up_an_upgrade() {
 /// A replica that refused the command while others apply it would diverge.
 #[test]
 fn a_command_of_a_newer_version_stops_the_replica() {
-    let context = ApplyContext { now: Time(1) };
+    let context = ApplyContext::at(Time(1));
     let applied = RegistryMachine.apply(&mut MemoryStore::default(), context, &[200, 1]);
     let Err(fault @ Fault::Newer(_)) = applied else {
         panic!("{applied:?}");

@@ -59,7 +59,7 @@ impl Run {
     }
 
     /// An extent in blocks of a linked file.
-    fn some_extent(&self, index: usize) -> Option<(InodeId, u64, Vec<ExtentBlock>)> {
+    pub(super) fn some_extent(&self, index: usize) -> Option<(InodeId, u64, Vec<ExtentBlock>)> {
         let linked = self.model.files.iter();
         let linked = linked.filter(|(_, file)| matches!(file, File::Linked(_)));
         let all: Vec<_> = linked

@@ -18,10 +18,12 @@ use crate::progress::count_bar;
 
 /// Groups compared in parallel. A process computes few digests at once.
 const COMPARED_AT_ONCE: usize = 4;
-/// Longest comparison of a group.
+/// Longest comparison of a group with a small state.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// Longest wait for all digests before they are requested again.
 const ROUND: Duration = Duration::from_secs(10);
+/// The wait grows up to this while no replica has a digest, because the state is large.
+const ROUND_MAX: Duration = Duration::from_secs(3 * 3600);
 
 /// Result for a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -130,11 +132,14 @@ fn tell(
 
 /// Compares one group.
 async fn one(client: &Client, group: GroupId) -> Result<GroupVerdict, VerbFailure> {
-    let begin = Instant::now();
+    let (mut begin, mut round) = (Instant::now(), ROUND);
     let mut last = GroupVerdict::Refused("it has no leader".into());
     while begin.elapsed() < PATIENCE {
         if let Some((leader, info)) = leader_of(client, group).await? {
-            last = attempt(client, (group, leader), &info.voters).await?;
+            last = attempt(client, (group, leader), &info.voters, round).await?;
+            if last == GroupVerdict::Silent(info.voters) && round < ROUND_MAX {
+                (begin, round) = (Instant::now(), round * 4);
+            }
             if matches!(last, GroupVerdict::Same | GroupVerdict::Differs(_)) {
                 break;
             }
@@ -148,12 +153,13 @@ async fn attempt(
     client: &Client,
     (group, leader): (GroupId, NodeId),
     voters: &[NodeId],
+    round: Duration,
 ) -> Result<GroupVerdict, VerbFailure> {
     let id = draw(client);
     if let Err(why) = order(client, leader, (group, id)).await? {
         return Ok(GroupVerdict::Refused(why));
     }
-    let digests = gather(client, voters, (group, id)).await?;
+    let digests = gather(client, voters, (group, id), round).await?;
     let others = voters.iter().copied();
     let silent: Vec<NodeId> = others.filter(|node| !digests.contains_key(node)).collect();
     Ok(match judge(&digests) {
@@ -182,10 +188,11 @@ async fn gather(
     client: &Client,
     voters: &[NodeId],
     (group, id): (GroupId, u64),
+    round: Duration,
 ) -> Result<BTreeMap<NodeId, StateDigest>, VerbFailure> {
     let begin = Instant::now();
     let mut digests = BTreeMap::new();
-    while begin.elapsed() < ROUND && digests.len() < voters.len() {
+    while begin.elapsed() < round && digests.len() < voters.len() {
         for node in voters {
             if digests.contains_key(node) {
                 continue;

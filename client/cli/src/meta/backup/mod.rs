@@ -1,4 +1,4 @@
-//! `meta backup`, `meta restore` and `meta verify`.
+//! `meta backup`, `meta restore`, `meta relink`, `meta sweep` and `meta verify`.
 //!
 //! A backup is a directory of pieces, named by their content, and images, which list the pieces of
 //! each group. The image is written last and atomically, so an interrupted backup leaves earlier
@@ -10,16 +10,21 @@ mod compare;
 mod cut;
 mod image;
 mod prune;
+mod relink;
 mod restore;
+mod search;
 mod space;
 mod store;
+mod sweep;
 mod take;
 mod taken;
 mod verify;
 
 pub(crate) use compare::compare;
+pub(crate) use relink::{hold_collection, relink, run as run_relink};
 pub(crate) use restore::{OtherCluster, restore};
 pub(crate) use space::TightDisks;
+pub(super) use sweep::sweep;
 pub(crate) use take::take;
 pub(crate) use verify::verify;
 

@@ -1,10 +1,11 @@
 //! `meta restore DIR`: fills an empty cluster.
 //!
 //! 1. Read and verify all pieces.
-//! 2. Check that all groups are empty, and that all processes have enough space. Then stop serving
-//!    all groups.
+//! 2. Check that all groups are empty, and that all processes have enough space. Then pause
+//!    collection, and stop serving all groups.
 //! 3. Write the rows to the logs of shards and coordinator.
 //! 4. Finish the shards, then the coordinator. Set the states of disks that people had set.
+//! 5. [Find the content](super::relink) that has moved since the backup.
 //!
 //! The registry's knowledge of processes and disks is not restored, because they report to it
 //! themselves.
@@ -25,7 +26,7 @@ use super::image::{BackupImage, GroupImage, parse_manual};
 use super::space::{self, TightDisks};
 use super::store::BackupStore;
 use super::verify::check;
-use super::{GROUPS_AT_ONCE, PAUSE};
+use super::{GROUPS_AT_ONCE, PAUSE, hold_collection, relink};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::disk::parse_service;
@@ -91,6 +92,11 @@ pub(crate) async fn restore(
     };
     filling.run(&image).await?;
     let disks = filling.set_disks(&image).await;
+    let content = if cluster == image.cluster {
+        Some(relink(&context.client).await?)
+    } else {
+        None
+    };
     let mut output = VerbOutput::new();
     let rows = image.groups.iter().flat_map(|group| &group.tables);
     let rows: u64 = rows.map(|table| table.rows).sum();
@@ -103,17 +109,24 @@ pub(crate) async fn restore(
                 "image {} is restored: {rows} rows; check it with `eggscli fsck`",
                 image.number
             ))?;
+            match &content {
+                Some(content) => output.lines(&content.lines())?,
+                None => output.line(
+                    "collection is paused; if the disks are here, type `eggscli meta relink`",
+                )?,
+            }
         }
         OutputFormat::Json => output.json(&json!({
             "image": image.number,
             "rows": rows,
+            "content": content.as_ref().map(|content| content.json()),
             "disks_not_restored": disks.iter().map(|(disk, _)| disk).collect::<Vec<_>>(),
             "ms": begin.elapsed().as_secs_f64() * 1000.0,
         }))?,
     }
     output.finish()?;
     Ok(if disks.is_empty() {
-        ExitStatus::Fine
+        content.map_or(ExitStatus::Fine, |content| content.exit_status())
     } else {
         ExitStatus::Partly
     })
@@ -162,6 +175,7 @@ impl RestoreContext<'_> {
             TightDisks::Refused => space::check(self.client, &rest).await?,
             TightDisks::Allowed => {}
         }
+        hold_collection(self.client).await?;
         self.each(&rest, |image| self.begin(image)).await?;
         let progress = count_bar("groups filled", rest.len() as u64);
         let filling = stream::iter(&rest).map(|image| self.fill(image));

@@ -8,6 +8,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use eggs_client::Client;
 use eggs_proto::image::{Digester, PieceId, for_each_row};
 use eggs_proto::meta::PinnedGroup;
+use eggs_proto::settings::SettingChange;
 use eggs_proto::{GroupId, NodeId, ServiceState};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -63,6 +64,7 @@ pub(crate) async fn take(
         level: client.map().level,
     };
     store.publish(&image)?;
+    let noted = client.change_setting(SettingChange::NoteBackup).await;
     // The new image is complete even if removing older ones fails.
     let pruned = keep.map(|keep| prune(&store, keep)).transpose();
     let (pruned, failed) = match pruned {
@@ -77,6 +79,7 @@ pub(crate) async fn take(
         took: begin.elapsed(),
     };
     taken.show(context.format)?;
+    noted.map_err(|error| VerbFailure::remote("report the backup to", "the registry", &error))?;
     failed.map_or(Ok(ExitStatus::Fine), Err)
 }
 

@@ -220,7 +220,7 @@ pub struct SnapshotKey {
     pub hash: NameHash,
     /// The name it had.
     pub name: Name,
-    /// When the name was given, in log time of the shard.
+    /// When the name was given.
     pub created: Time,
 }
 

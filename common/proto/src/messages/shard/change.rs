@@ -7,8 +7,11 @@ use super::arguments::{
     ReleaseAction, Replace, ShareExtents, SnapshotKey,
 };
 use super::commit::{CommitContent, CommittedFile};
+use super::convert::ConvertExtent;
+use super::damage::MarkBlocks;
 use super::draft::{EndDraft, RenewDraft, SaveDraft};
 use super::lock::{LockRange, SetLocks};
+use super::relink::{DiscardUnnamed, RelinkExtent};
 use super::reply::{
     JobProgress, LockedDentry, NewDentry, NewTransient, PlacedBlock, ShardReply, SharedExtents,
     StartedFile,
@@ -97,6 +100,10 @@ macro_rules! shard_changes {
             EndDraft(EndDraft) -> CommittedFile,
             WatchFiles(WatchFiles) -> Vec<TreeReport>,
             SettleAbandoned(SettleAbandoned) -> (),
+            ConvertExtent(ConvertExtent) -> (),
+            MarkBlocks(MarkBlocks) -> (),
+            RelinkExtent(RelinkExtent) -> (),
+            DiscardUnnamed(DiscardUnnamed) -> (),
         }
     };
 }
@@ -374,6 +381,8 @@ pub struct RemoveDirectory {
 pub struct GarbageErased {
     /// Which, with proofs.
     pub erased: Vec<ErasedBlock>,
+    /// The forwards up to this one are on disks.
+    pub forwarded: Option<crate::BlockId>,
 }
 
 /// A step of the CDC: makes a directory inode; fine if it was made by the same transaction.
@@ -630,8 +639,8 @@ pub enum AbandonedStep {
     Expire,
 }
 
-/// Does nothing but take the shard's log time to the leader's clock. Ages are counted in log time,
-/// which stands still while nothing changes.
+/// Logs the steady time that the leader has counted, and changes nothing else. A new leader
+/// continues from the last logged time. → `Done`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdvanceTime;
 

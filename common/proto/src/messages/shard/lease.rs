@@ -37,7 +37,7 @@ pub struct LeasedName {
     pub name: Name,
     /// Its inode.
     pub inode: InodeId,
-    /// Creation time of the name, in log time of the shard.
+    /// Creation time of the name.
     pub created: Time,
 }
 

@@ -3,11 +3,14 @@
 mod arguments;
 mod change;
 mod commit;
+mod convert;
+mod damage;
 mod draft;
 mod lease;
 mod lock;
 mod place;
 mod query;
+mod relink;
 mod reply;
 mod touched;
 
@@ -21,11 +24,14 @@ pub use arguments::{
 };
 pub use change::*;
 pub use commit::{CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent};
+pub use convert::ConvertExtent;
+pub use damage::{FileOwners, FileStage, MarkBlocks};
 pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
 pub use lease::{Lease, LeaseRequest, LeasedName, LeasedNames};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
 pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};
+pub use relink::{DiscardUnnamed, FoundContent, RelinkExtent};
 pub use reply::{
     Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry, NewDentry,
     NewTransient, PlacedBlock, ShardReply, SharedExtents, Snapshot, StartedFile, TransientInfo,

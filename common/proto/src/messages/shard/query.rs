@@ -167,4 +167,9 @@ pub enum ShardQuery {
         /// The lock that the client wants.
         wanted: super::LockRange,
     },
+    /// Where the names of a linked file or a draft are. → `Owners`
+    Owners {
+        /// The file.
+        file: InodeId,
+    },
 }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::arguments::SnapshotKey;
 use super::commit::CommittedFile;
+use super::damage::FileOwners;
 use super::draft::RecallId;
 use super::lease::Lease;
 use super::lock::LockRange;
@@ -56,7 +57,7 @@ pub enum ShardReply {
         transients: Vec<TransientInfo>,
         /// Whether there may be more.
         more: bool,
-        /// The shard's log time, to compare the deadlines with.
+        /// The shard's steady time, to compare the deadlines with.
         now: Time,
     },
     /// Inode ids.
@@ -72,6 +73,9 @@ pub enum ShardReply {
         blocks: Vec<GarbageBlock>,
         /// Whether there may be more.
         more: bool,
+        /// Forwards with their numbers, in order. The collector stores them on disks before it
+        /// erases a block. If not all of them fit into the reply, it has no blocks.
+        forwards: Vec<(crate::BlockId, crate::forward::ExtentForward)>,
     },
     /// Counters.
     Usage(Usage),
@@ -121,6 +125,8 @@ pub enum ShardReply {
     Recall(Option<RecallId>),
     /// The sizes of watched files.
     Watched(Vec<TreeReport>),
+    /// Where the names of a file are.
+    Owners(FileOwners),
 }
 
 variants! {
@@ -134,6 +140,7 @@ variants! {
     Directory(DirectoryInfo)
     Linked(NewDentry)
     LockConflict(Option<LockRange>)
+    Owners(FileOwners)
     Placed(Vec<PlacedBlock>)
     Progress(JobProgress)
     Reserved(Vec<(InodeId, Cookie)>)
@@ -173,7 +180,7 @@ pub struct StartedFile {
 pub struct NewDentry {
     /// What it stands for.
     pub inode: InodeId,
-    /// When it was made, in log time.
+    /// When it was made.
     pub created: Time,
 }
 
@@ -203,7 +210,7 @@ pub struct SharedExtents {
 pub struct Dentry {
     /// What it stands for.
     pub inode: InodeId,
-    /// When the name was given, in log time of the shard.
+    /// When the name was given.
     pub created: Time,
     /// Attributes, if the inode is on the same shard.
     pub attributes: Option<Attributes>,
@@ -240,8 +247,10 @@ pub struct DirectoryInfo {
 pub struct Snapshot {
     /// Its name.
     pub key: SnapshotKey,
-    /// When it was removed or replaced, in log time of the shard.
+    /// The date at which it was removed or replaced.
     pub removed: Time,
+    /// The steady time of the shard at that moment. Its age counts from here.
+    pub removed_steady: Time,
     /// What it stands for; `None` for the mark that a deletion leaves.
     pub inode: InodeId,
     /// Whether the inode goes when this snapshot goes.
@@ -257,7 +266,7 @@ pub struct Snapshot {
 pub struct TransientInfo {
     /// The file.
     pub file: InodeId,
-    /// Until when it may be finished.
+    /// Until when it may be finished, in steady time of its shard.
     pub deadline: Time,
     /// Bytes so far.
     pub size: u64,
@@ -307,14 +316,16 @@ pub struct Usage {
     pub physical_bytes: u64,
     /// Blocks waiting to be erased.
     pub garbage_blocks: u64,
-    /// Log time of the shard.
+    /// The steady time of the shard, as its leader counts it.
     pub now: Time,
-    /// Latest time of a change, for people.
+    /// The steady time of the last command. A new leader continues from here.
+    pub logged: Time,
+    /// Log time of the last accepted change.
     pub changed: FileTime,
 }
 
 impl Usage {
-    /// The log time of the latest change. Unlike `now` it is nobody's clock.
+    /// Log time of the last accepted change. It never decreases.
     pub fn log_time(&self) -> Time {
         Time(u64::try_from(self.changed.0 / 1_000_000).unwrap_or(0))
     }

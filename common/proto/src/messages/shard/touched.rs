@@ -96,6 +96,10 @@ impl Touched {
             | C::DropReference { .. }
             | C::ReportReferences { .. }
             | C::AssignToHdd(_)
+            | C::RelinkExtent(_)
+            | C::DiscardUnnamed(_)
+            | C::MarkBlocks(_)
+            | C::ConvertExtent(_)
             | C::SetLocks(_)
             | C::Commit(_)
             | C::SettleReferences { .. }

@@ -146,10 +146,7 @@ mod tests {
     use super::*;
 
     fn push(queue: &CommandQueue) -> bool {
-        let header = CommandHeader {
-            now: Time(0),
-            request: None,
-        };
+        let header = CommandHeader::at(Time(0), None);
         let command = Command {
             header,
             body: vec![1],

@@ -3,8 +3,7 @@
 //!
 //! **Invariant:** the group only waits until the snapshot to read is taken, not for the digest.
 
-use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -29,7 +28,7 @@ struct GroupDigest {
 #[derive(Default)]
 pub(crate) struct DigestStore {
     made: Mutex<BTreeMap<GroupId, GroupDigest>>,
-    running: AtomicUsize,
+    running: Mutex<BTreeSet<(GroupId, u64)>>,
 }
 
 impl DigestStore {
@@ -38,6 +37,11 @@ impl DigestStore {
         let made = self.made.lock();
         let made = made.get(&group)?;
         (made.id == id).then(|| made.digest.clone())
+    }
+
+    /// True while the digest for a system entry is being computed.
+    pub(crate) fn is_running(&self, group: GroupId, id: u64) -> bool {
+        self.running.lock().contains(&(group, id))
     }
 
     /// Duration of the group's last digest.
@@ -53,9 +57,11 @@ impl DigestStore {
         (group, index): (GroupId, u64),
         id: u64,
     ) {
-        if self.running.fetch_add(1, Ordering::Relaxed) >= AT_ONCE_MAX {
-            self.running.fetch_sub(1, Ordering::Relaxed);
-            return;
+        {
+            let mut running = self.running.lock();
+            if running.len() >= AT_ONCE_MAX || !running.insert((group, id)) {
+                return;
+            }
         }
         let (this, state) = (Arc::clone(self), Arc::clone(state));
         let (held, holds) = mpsc::sync_channel(1);
@@ -75,7 +81,7 @@ impl DigestStore {
                     tracing::warn!(%group, %fault, "cannot compute the digest of the state")
                 }
             }
-            this.running.fetch_sub(1, Ordering::Relaxed);
+            this.running.lock().remove(&(group, id));
         };
         #[cfg(feature = "sim")]
         let spawned: std::io::Result<()> = Ok(work());
@@ -87,7 +93,7 @@ impl DigestStore {
             // An error means that the thread has ended, so there is no snapshot to wait for.
             Ok(_) => drop(holds.recv()),
             Err(cause) => {
-                self.running.fetch_sub(1, Ordering::Relaxed);
+                self.running.lock().remove(&(group, id));
                 tracing::warn!(%group, %cause, "cannot start the thread of a digest");
             }
         }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use eggs_proto::meta::{MetaReply, RestoreState, RestoreStep};
-use eggs_proto::{CallError, CallResult, GroupId, Time};
+use eggs_proto::{CallError, CallResult, GroupId};
 use openraft::errors::{ClientWriteError, RaftError};
 
 use crate::storage::state::{GroupView, restore_state};
@@ -38,6 +38,9 @@ impl Node {
         group
             .propose_system(&SystemEntry::Digest { id }, deadline)
             .await?;
+        // Health shows the result, too. The next periodic comparison acts on it.
+        let node = std::sync::Arc::clone(&self.shared);
+        tokio::spawn(async move { crate::node::scrub::collect(&node, &group, id).await });
         Ok(MetaReply::Done)
     }
 
@@ -55,22 +58,21 @@ impl Node {
             RestoreStep::Part { sequence, chunk } => SystemEntry::RestorePart {
                 restore,
                 sequence,
-                now: now(),
+                now: eggs_rpc::clock::date(),
                 chunk,
             },
-            RestoreStep::End { parts } => SystemEntry::RestoreEnd { restore, parts },
+            RestoreStep::End { parts } => {
+                let now = eggs_rpc::clock::date();
+                let skip = SystemEntry::SkipIds { now };
+                group.propose_system(&skip, deadline).await?;
+                SystemEntry::RestoreEnd { restore, parts }
+            }
         };
         let reply = group.propose_system(&entry, deadline).await?;
         let state = postcard::from_bytes(&reply)
             .map_err(|_| CallError::Unavailable("the reply does not decode".into()))?;
         Ok(MetaReply::Restoring(state))
     }
-}
-
-fn now() -> Time {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let ms = since.map_or(0, |since| since.as_millis());
-    Time(u64::try_from(ms).unwrap_or(u64::MAX))
 }
 
 impl Group {

@@ -13,6 +13,7 @@ use eggs_proto::meta::StateDigest;
 use eggs_proto::{GroupId, NodeId};
 use tokio::time::Instant;
 
+use super::comparisons::{DigestAnswer, ReplicaVerdict};
 use super::{DIFFERS, SHARE};
 use crate::Group;
 use crate::net::{PeerRequest, PeerResponse};
@@ -23,9 +24,11 @@ use crate::storage::system_entry::SystemEntry;
 
 /// Minimum pause between two groups.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Time limits for the system entry, and for the digests.
+/// Time limits for the system entry, and for digests after that of the leader.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const DIGEST_TIMEOUT: Duration = Duration::from_secs(120);
+/// A follower may take this many times as long as the leader, in addition.
+const SLOWER_MAX: u32 = 3;
 /// Interval of the requests for a digest.
 const POLL: Duration = Duration::from_millis(100);
 
@@ -36,7 +39,8 @@ struct LastComparison {
     applied: u64,
 }
 
-/// Runs until the node is dropped. It skips groups without new entries, so that they stay quiesced.
+/// Runs until the node is dropped. It skips groups that were equal and have no new entries, so that
+/// they stay quiesced.
 pub(crate) async fn run(node: Weak<NodeInner>) {
     let mut compared: BTreeMap<GroupId, LastComparison> = BTreeMap::new();
     let mut pause = PAUSE;
@@ -60,7 +64,7 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
     }
 }
 
-/// The group whose last comparison is the oldest, among those with new entries.
+/// The group whose last comparison is the oldest, among those that are not known to be equal.
 fn next(
     node: &NodeInner,
     compared: &mut BTreeMap<GroupId, LastComparison>,
@@ -70,10 +74,12 @@ fn next(
     let led = node.groups.iter().filter(|group| group.is_leader());
     let due = led.filter_map(|group| {
         let applied = LogPositions::of(group).applied;
-        let last = compared
-            .entry(group.id())
-            .or_insert(LastComparison { at: now, applied });
-        let is_due = last.applied != applied && now.duration_since(last.at) >= every;
+        let last = compared.entry(group.id()).or_insert(LastComparison {
+            at: now,
+            applied: 0,
+        });
+        let is_open = last.applied != applied || node.comparisons.is_open(group.id());
+        let is_due = is_open && now.duration_since(last.at) >= every;
         is_due.then_some((last.at, group))
     });
     due.min_by_key(|(at, _)| *at)
@@ -81,8 +87,7 @@ fn next(
 }
 
 async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static str> {
-    let voters = group.members().voters;
-    if voters.len() < 2 {
+    if group.members().voters.len() < 2 {
         return Ok(()); // a single replica has no counterpart
     }
     let id = rand::random();
@@ -91,13 +96,9 @@ async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static st
     proposed
         .await
         .map_err(|_| "the log entry was not accepted")?;
-    let end = Instant::now() + DIGEST_TIMEOUT;
-    let digests = voters
-        .iter()
-        .map(|voter| digest_of(node, group.id(), id, *voter, end));
-    let digests = futures::future::join_all(digests).await;
-    let digests: Vec<_> = voters.iter().copied().zip(digests).collect();
-    match compare_digests(&digests) {
+    let verdict = collect(node, group, id).await;
+    match verdict.ok_or("another comparison has begun")? {
+        ReplicaVerdict::Unknown => return Err("a replica gave no digest"),
         ReplicaVerdict::Same => tracing::debug!(group = %group.id(), "the replicas are equal"),
         ReplicaVerdict::Unclear => tracing::error!(
             group = %group.id(),
@@ -125,68 +126,49 @@ async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static st
     Ok(())
 }
 
-/// The digest of a replica. `None` if it is not finished in time or the replica does not answer.
-async fn digest_of(
-    node: &NodeInner,
-    group: GroupId,
-    id: u64,
-    voter: NodeId,
-    end: Instant,
-) -> Option<StateDigest> {
-    while Instant::now() < end && !node.is_stopping() {
-        let made = if voter == node.node {
-            node.digests.of(group, id)
-        } else {
-            let request = PeerRequest::Digest { id }.encode();
-            let link = node.peer_links.read_link(voter);
-            match link.ask(group, request, PROPOSE_TIMEOUT).await {
-                Ok(PeerResponse::Digest(made)) => made,
-                // Do not wait for an unreachable replica; compare the others now.
-                Ok(_) | Err(_) => return None,
-            }
-        };
-        if made.is_some() {
-            return made;
-        }
+/// Collects the digests for a system entry that this leader has applied, and records the verdict.
+/// `None` if a newer comparison has replaced this one.
+pub(crate) async fn collect(node: &NodeInner, group: &Group, id: u64) -> Option<ReplicaVerdict> {
+    let (voters, group) = (group.members().voters, group.id());
+    node.comparisons.begin(group, id);
+    let is_wanted = || node.comparisons.is_newest(group, id) && !node.is_stopping();
+    // A large state takes long everywhere. So the time limit follows the leader's own digest.
+    let began = Instant::now();
+    while node.digests.is_running(group, id) && is_wanted() {
         tokio::time::sleep(POLL).await;
     }
-    None
+    let end = Instant::now() + DIGEST_TIMEOUT + began.elapsed() * SLOWER_MAX;
+    let is_awaited = || is_wanted() && Instant::now() < end;
+    let answers = voters
+        .iter()
+        .map(|voter| digest_of(node, (group, id), *voter, &is_awaited));
+    let answers = futures::future::join_all(answers).await;
+    let answers: Vec<_> = voters.iter().copied().zip(answers).collect();
+    is_wanted().then(|| node.comparisons.end(group, &answers))
 }
 
-/// Result of a comparison.
-#[derive(Debug, PartialEq, Eq)]
-enum ReplicaVerdict {
-    /// All known digests are equal.
-    Same,
-    /// A majority of the voters has the digest `right`; the voters in `wrong` have others.
-    Differ {
-        right: StateDigest,
-        wrong: Vec<NodeId>,
-    },
-    /// The digests differ, and none has a majority.
-    Unclear,
-}
-
-fn compare_digests(digests: &[(NodeId, Option<StateDigest>)]) -> ReplicaVerdict {
-    let made = || digests.iter().filter_map(|(_, digest)| digest.as_ref());
-    let Some(first) = made().next() else {
-        return ReplicaVerdict::Same;
-    };
-    if made().all(|digest| digest == first) {
-        return ReplicaVerdict::Same;
+/// Asks a replica for its digest while that is awaited.
+async fn digest_of(
+    node: &NodeInner,
+    (group, id): (GroupId, u64),
+    voter: NodeId,
+    is_awaited: &(dyn Fn() -> bool + Sync),
+) -> DigestAnswer {
+    if voter == node.node {
+        let made = node.digests.of(group, id);
+        return made.map_or(DigestAnswer::TimedOut, DigestAnswer::Made);
     }
-    let agree = |right: &&StateDigest| made().filter(|other| other == right).count();
-    let Some(right) = made().find(|right| agree(right) * 2 > digests.len()) else {
-        return ReplicaVerdict::Unclear;
-    };
-    let wrong = digests.iter().filter(|(_, digest)| {
-        let digest = digest.as_ref();
-        digest.is_some_and(|digest| digest != right)
-    });
-    ReplicaVerdict::Differ {
-        right: right.clone(),
-        wrong: wrong.map(|(node, _)| *node).collect(),
+    while is_awaited() {
+        let request = PeerRequest::Digest { id }.encode();
+        let link = node.peer_links.read_link(voter);
+        match link.ask(group, request, PROPOSE_TIMEOUT).await {
+            Ok(PeerResponse::Digest(Some(digest))) => return DigestAnswer::Made(digest),
+            Ok(PeerResponse::Digest(None)) => tokio::time::sleep(POLL).await,
+            // Do not wait for an unreachable replica; compare the others now.
+            Ok(_) | Err(_) => return DigestAnswer::Unreachable,
+        }
     }
+    DigestAnswer::TimedOut
 }
 
 /// Compares the majority's digest with this replica's own. Ends the process if they differ.
@@ -217,44 +199,4 @@ pub(crate) fn check_own_digest(
         "the replica of {group} {DIFFERS}, as of entry {}, in the tables {tables:?}",
         own.index
     ));
-}
-
-#[cfg(test)]
-mod tests {
-    use eggs_proto::ProcessRole;
-
-    use super::*;
-
-    fn digests(indexes: &[u64]) -> Vec<(NodeId, Option<StateDigest>)> {
-        let one = |(at, index): (usize, &u64)| {
-            let digest = (*index > 0).then(|| StateDigest {
-                index: *index,
-                tables: Vec::new(),
-            });
-            (NodeId::new(ProcessRole::Shard, at as u32), digest)
-        };
-        indexes.iter().enumerate().map(one).collect()
-    }
-
-    #[test]
-    fn only_a_majority_of_all_voters_is_right() {
-        assert_eq!(compare_digests(&digests(&[])), ReplicaVerdict::Same);
-        assert_eq!(compare_digests(&digests(&[0, 0, 0])), ReplicaVerdict::Same);
-        assert_eq!(compare_digests(&digests(&[7, 0, 7])), ReplicaVerdict::Same);
-        assert_eq!(
-            compare_digests(&digests(&[7, 0, 8])),
-            ReplicaVerdict::Unclear
-        );
-        assert_eq!(compare_digests(&digests(&[7, 8])), ReplicaVerdict::Unclear);
-        assert_eq!(
-            compare_digests(&digests(&[7, 7, 8, 8, 0])),
-            ReplicaVerdict::Unclear
-        );
-        let all = digests(&[9, 7, 7]);
-        let expected = ReplicaVerdict::Differ {
-            right: all[1].1.clone().unwrap(),
-            wrong: vec![all[0].0],
-        };
-        assert_eq!(compare_digests(&all), expected);
-    }
 }

@@ -5,9 +5,11 @@
 //! from the other replicas when it restarts.
 
 mod compare;
+mod comparisons;
 mod reread;
 
-pub(crate) use compare::{check_own_digest, run};
+pub(crate) use compare::{check_own_digest, collect, run};
+pub(crate) use comparisons::Comparisons;
 pub(crate) use reread::begin;
 
 /// Part of the error message when a replica differs from the majority.

@@ -28,6 +28,8 @@ pub(crate) enum LogChange {
     Purge { upto: u64, value: Vec<u8> },
     /// Replaces the vote.
     Vote(Vec<u8>),
+    /// Replaces a fact that consensus does not read.
+    Fact { key: Vec<u8>, value: Vec<u8> },
 }
 
 /// Whether a change must be synced before it is complete.
@@ -44,7 +46,7 @@ impl LogChange {
         match self {
             Self::Vote(_) if planted(Bug::VoteNotSynced) => Durability::Lazy,
             Self::Append(_) | Self::Truncate { .. } | Self::Vote(_) => Durability::Synced,
-            Self::Purge { .. } => Durability::Lazy,
+            Self::Purge { .. } | Self::Fact { .. } => Durability::Lazy,
         }
     }
 }

@@ -12,13 +12,14 @@ use eggs_proto::GroupId;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
-use super::batch::WriteJob;
+use super::batch::{Completion, LogChange, WriteJob};
 use super::completions::CompletionQueue;
 use super::durable_mark::{self as mark, DurableMark, MarkFound, MarkThread};
 use super::recover::{self, RecoveredLog};
 use super::writer::LogWriter;
 use super::{GroupLog, keys};
 use crate::fatal::FaultReporter;
+use crate::history::witness::ResetWitness;
 use crate::storage::rocks::{self, SharedMemory, StoreKind};
 use crate::{Limits, StartError};
 
@@ -32,6 +33,7 @@ pub(crate) struct LogDb {
     pub(crate) db: Arc<DB>,
     pub(crate) jobs: Mutex<Option<mpsc::Sender<WriteJob>>>,
     pub(crate) bytes: Arc<Semaphore>,
+    pub(crate) witness: Arc<ResetWitness>,
     mark_thread: Arc<MarkThread>,
     writer: Mutex<Option<JoinHandle<()>>>,
     completions: Arc<CompletionQueue>,
@@ -65,10 +67,13 @@ impl LogDb {
         let mark_thread = Arc::new(mark_thread);
         let (sender, receiver) = mpsc::channel(QUEUE_JOBS_MAX);
         let completions = Arc::<CompletionQueue>::default();
+        let witness = ResetWitness::new(recovered.past, recovered.mark.number, fatal.clone());
+        let witness = Arc::new(witness);
         let writer = LogWriter {
             db: Arc::clone(&db),
             last: recovered.mark,
             mark_thread: Arc::clone(&mark_thread),
+            witness: Arc::clone(&witness),
             fatal: fatal.clone(),
             outcome: Ok(()),
             completions: Arc::clone(&completions),
@@ -81,6 +86,7 @@ impl LogDb {
             db,
             jobs: Mutex::new(Some(sender)),
             bytes: Arc::new(Semaphore::new(QUEUE_BYTES_MAX)),
+            witness,
             mark_thread,
             writer: Mutex::new(thread),
             completions,
@@ -95,6 +101,25 @@ impl LogDb {
         GroupLog::new(Arc::clone(self), group, recovered)
     }
 
+    /// Queues a fact that needs no sync. Returns false if the queue is full or closed.
+    pub(super) fn store_fact(&self, key: &[u8], value: Vec<u8>) -> bool {
+        let key = key.to_vec();
+        let job = WriteJob {
+            group: GroupId(0), // the key names the group, if there is one
+            change: LogChange::Fact { key, value },
+            done: Completion::Ignored,
+        };
+        let jobs = self.jobs.lock();
+        jobs.as_ref().is_some_and(|jobs| jobs.try_send(job).is_ok())
+    }
+
+    /// Queues the positions of peers that have changed.
+    pub(crate) fn store_seen_positions(&self) {
+        self.witness.store_seen(|peer, position| {
+            self.store_fact(&keys::seen_key(peer), eggs_proto::encode(&position))
+        });
+    }
+
     /// Frees the space of purged entries; blocks.
     pub(crate) fn compact(&self) {
         if let Some(entries) = self.db.cf_handle(keys::ENTRIES) {
@@ -105,6 +130,7 @@ impl LogDb {
 
     /// Writes all queued changes and ends the threads.
     pub(crate) fn close(&self) {
+        self.store_seen_positions();
         let sender = self.jobs.lock().take();
         drop(sender);
         let thread = self.writer.lock().take();

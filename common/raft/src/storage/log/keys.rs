@@ -5,14 +5,20 @@
 //! | `entries` | group (2), index (8), big-endian | running hash (8, little-endian), record |
 //! | `facts` | group (2), `v` | vote |
 //! | `facts` | group (2), `p` | running hash (8, little-endian), id of the last purged entry |
+//! | `facts` | group (2), `c` | id of a committed entry |
+//! | `facts` | group (2), `f` | id of the last entry when the log forked |
+//! | `facts` | `runs` | the runs of batches, in postcard |
+//! | `facts` | `seen`, process (8) | the last known position of that peer, in postcard |
 //! | `facts` | `batch` | number (8), hash (8), little-endian |
 
-use eggs_proto::GroupId;
+use eggs_proto::{GroupId, NodeId};
 use xxhash_rust::xxh64::xxh64;
 
 pub(crate) const ENTRIES: &str = "entries";
 pub(crate) const FACTS: &str = "facts";
 pub(crate) const BATCH_KEY: &[u8] = b"batch";
+pub(crate) const RUNS_KEY: &[u8] = b"runs";
+const SEEN_PREFIX: &[u8] = b"seen";
 
 pub(crate) fn entry_key(group: GroupId, index: u64) -> [u8; 10] {
     let mut key = [0; 10];
@@ -38,6 +44,25 @@ pub(crate) fn vote_key(group: GroupId) -> [u8; 3] {
 pub(crate) fn purged_key(group: GroupId) -> [u8; 3] {
     let [high, low] = group.0.to_be_bytes();
     [high, low, b'p']
+}
+
+pub(crate) fn committed_key(group: GroupId) -> [u8; 3] {
+    let [high, low] = group.0.to_be_bytes();
+    [high, low, b'c']
+}
+
+pub(crate) fn forked_key(group: GroupId) -> [u8; 3] {
+    let [high, low] = group.0.to_be_bytes();
+    [high, low, b'f']
+}
+
+pub(crate) fn seen_key(peer: NodeId) -> Vec<u8> {
+    [SEEN_PREFIX, &peer.get().to_be_bytes()].concat()
+}
+
+pub(crate) fn parse_seen_key(key: &[u8]) -> Option<NodeId> {
+    let peer = key.strip_prefix(SEEN_PREFIX)?.try_into().ok()?;
+    NodeId::from_u64(u64::from_be_bytes(peer))
 }
 
 /// Splits a value into its running hash and the rest.
@@ -72,6 +97,10 @@ mod tests {
         assert_eq!(entry_key(GroupId(258), 3), [1, 2, 0, 0, 0, 0, 0, 0, 0, 3]);
         assert_eq!(vote_key(GroupId(258)), [1, 2, b'v']);
         assert_eq!(purged_key(GroupId(258)), [1, 2, b'p']);
+        assert_eq!(committed_key(GroupId(258)), [1, 2, b'c']);
+        assert_eq!(forked_key(GroupId(258)), [1, 2, b'f']);
+        let peer = NodeId::new(eggs_proto::ProcessRole::Shard, 3);
+        assert_eq!(parse_seen_key(&seen_key(peer)), Some(peer));
         assert_eq!(first_hash(GroupId(0)), xxh64(&[0, 0], 0));
         assert_eq!(
             parse_entry_key(&entry_key(GroupId(7), 9)),

@@ -15,6 +15,7 @@ mod durable_mark;
 mod keys;
 #[cfg(not(feature = "sim"))]
 mod mark_file;
+mod marks;
 mod recover;
 mod store;
 mod tail;

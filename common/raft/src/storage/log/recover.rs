@@ -9,6 +9,7 @@ use eggs_proto::GroupId;
 use super::durable_mark::DurableMark;
 use super::keys;
 use crate::StartError;
+use crate::history::witness::RecordedPast;
 use crate::storage::codec;
 use crate::types::{LogId, Vote};
 
@@ -26,6 +27,10 @@ pub(crate) struct RecoveredLog {
     pub(crate) hash: Option<u64>,
     /// Size of all records, in bytes.
     pub(crate) bytes: u64,
+    /// An entry that was committed.
+    pub(crate) committed: Option<LogId>,
+    /// The last entry when the log forked.
+    pub(crate) forked_at: Option<LogId>,
 }
 
 /// Content of the whole store.
@@ -33,6 +38,7 @@ pub(crate) struct RecoveredLog {
 pub(crate) struct RecoveredStore {
     pub(crate) mark: DurableMark,
     pub(crate) groups: BTreeMap<GroupId, RecoveredLog>,
+    pub(crate) past: RecordedPast,
 }
 
 /// Reads and verifies every record.
@@ -116,11 +122,22 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
     let mut recovered = RecoveredStore {
         mark: DurableMark::default(),
         groups: BTreeMap::new(),
+        past: RecordedPast::default(),
     };
     for item in db.iterator_cf(family(db, keys::FACTS)?, IteratorMode::Start) {
         let (key, value) = item.map_err(store_error)?;
         if key.as_ref() == keys::BATCH_KEY {
             recovered.mark = read_mark(&value)?;
+            continue;
+        }
+        let unreadable = |_| damage(GroupId(0), 0, "a position of a store does not decode");
+        if key.as_ref() == keys::RUNS_KEY {
+            recovered.past.runs = eggs_proto::decode(&value).map_err(unreadable)?;
+            continue;
+        }
+        if let Some(peer) = keys::parse_seen_key(&key) {
+            let position = eggs_proto::decode(&value).map_err(unreadable)?;
+            recovered.past.seen.insert(peer, position);
             continue;
         }
         let [high, low, tag] = *key else {
@@ -133,6 +150,8 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
         let bad = |cause: codec::Undecodable| damage(group, 0, &cause.to_string());
         match tag {
             b'v' => log.vote = Some(codec::decode_vote(&value).map_err(bad)?),
+            b'c' => log.committed = Some(codec::decode_log_id(&value).map_err(bad)?),
+            b'f' => log.forked_at = Some(codec::decode_log_id(&value).map_err(bad)?),
             b'p' => {
                 let (hash, id) = keys::split_hash(&value)
                     .ok_or_else(|| damage(group, 0, "the purge fact is too short"))?;

@@ -16,6 +16,7 @@ use super::RecoveredLog;
 use super::batch::{Completion, LogChange, LogRecord, WriteJob};
 use super::db::{LogDb, QUEUE_BYTES_MAX};
 use super::keys;
+use super::marks::LogMarks;
 use super::tail::{LogTail, RecentEntry};
 use crate::storage::codec;
 use crate::types::{LogEntry, LogId, TypeConfig, Vote};
@@ -27,11 +28,14 @@ const REPLICATE_BYTES_MAX: usize = 1 << 20;
 /// One group's log. Clones share everything.
 #[derive(Clone)]
 pub(crate) struct GroupLog {
-    db: Arc<LogDb>,
-    group: GroupId,
-    tail: Arc<LogTail>,
+    pub(super) db: Arc<LogDb>,
+    pub(super) group: GroupId,
+    pub(super) tail: Arc<LogTail>,
+    pub(super) marks: Arc<LogMarks>,
     /// Approximate size of the records since the last purge, in bytes.
     bytes: Arc<AtomicU64>,
+    /// Approximate size of all records, in bytes.
+    size: Arc<AtomicU64>,
 }
 
 impl GroupLog {
@@ -41,6 +45,8 @@ impl GroupLog {
             group,
             tail: Arc::new(LogTail::new(group, &recovered)),
             bytes: Arc::new(AtomicU64::new(recovered.bytes)),
+            size: Arc::new(AtomicU64::new(recovered.bytes)),
+            marks: Arc::new(LogMarks::new(&recovered)),
         }
     }
 
@@ -59,6 +65,16 @@ impl GroupLog {
     /// Approximate size of the records since the last purge, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// Counts [`Self::bytes`] from zero, as a purge does.
+    pub(crate) fn restart_bytes(&self) {
+        self.bytes.store(0, Ordering::Relaxed);
+    }
+
+    /// Approximate size of all records, in bytes.
+    pub(crate) fn size(&self) -> u64 {
+        self.size.load(Ordering::Relaxed)
     }
 
     fn sender(&self) -> io::Result<mpsc::Sender<WriteJob>> {
@@ -152,7 +168,7 @@ impl GroupLog {
     }
 
     /// The entries of `start..end`, up to `bytes_max` bytes, but at least one if it exists.
-    fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+    pub(super) fn read(&self, start: u64, end: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         let (start, end, recent) = self.read_recent(start, end);
         let mut found = Vec::new();
         let mut bytes = 0;
@@ -291,6 +307,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             return Ok(());
         };
         self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        self.size.fetch_add(bytes as u64, Ordering::Relaxed);
         let wanted = u32::try_from(bytes.clamp(1, QUEUE_BYTES_MAX)).unwrap_or(u32::MAX);
         let permit = Arc::clone(&self.db.bytes)
             .acquire_many_owned(wanted)
@@ -350,7 +367,12 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
                 ends.hash = hash;
             }
         }
-        self.bytes.store(0, Ordering::Relaxed);
+        self.restart_bytes();
+        // The entries count as equally large.
+        let end = last.map_or(0, |id| id.index() + 1);
+        let before = end.saturating_sub(purged.map_or(0, |id| id.index() + 1));
+        let size = self.size() / before.max(1) * end.saturating_sub(index + 1);
+        self.size.store(size, Ordering::Relaxed);
         let value = keys::with_hash(hash, &codec::encode_log_id(&log_id));
         self.submit(LogChange::Purge { upto: index, value }, Completion::Ignored)
             .await

@@ -11,6 +11,7 @@ use openraft::storage::{RaftLogReader, RaftLogStorage, RaftLogStorageExt};
 use super::keys;
 use super::{GroupLog, LogDb};
 use crate::fatal::FaultReporter;
+use crate::history::witness::ResetWitness;
 use crate::storage::rocks::SharedMemory;
 use crate::types::{LogEntry, LogId, Proposal, Vote};
 use crate::{Limits, StartError};
@@ -311,6 +312,7 @@ async fn after_a_failed_write_nothing_is_tried_again() {
         db: Arc::new(db),
         last: mark,
         mark_thread: Arc::new(mark_thread),
+        witness: Arc::new(ResetWitness::new(Default::default(), 0, fatal.clone())),
         fatal: fatal.clone(),
         outcome: Ok(()),
         completions,

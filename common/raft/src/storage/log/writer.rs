@@ -14,6 +14,7 @@ use super::completions::{CompletionQueue, WriteResult};
 use super::durable_mark::{DurableMark, MarkThread};
 use super::keys;
 use crate::fatal::FaultReporter;
+use crate::history::witness::ResetWitness;
 
 /// Maximum number of changes in one batch.
 const BATCH_JOBS_MAX: usize = 1024;
@@ -26,6 +27,7 @@ pub(crate) struct LogWriter {
     pub(crate) db: Arc<DB>,
     pub(crate) last: DurableMark,
     pub(crate) mark_thread: Arc<MarkThread>,
+    pub(crate) witness: Arc<ResetWitness>,
     pub(crate) fatal: FaultReporter,
     /// After a failure, all later batches get the same result.
     pub(crate) outcome: WriteResult,
@@ -118,11 +120,15 @@ impl LogWriter {
                     );
                     batch.put_cf(facts, keys::purged_key(group), value);
                 }
+                LogChange::Fact { key, value } => batch.put_cf(facts, key, value),
                 LogChange::Vote(vote) => {
                     batch.put_cf(facts, keys::vote_key(group), vote);
                     hash = xxh64(vote, hash);
                 }
             }
+        }
+        if synced && let Some(runs) = self.witness.begin_batch(self.last.number) {
+            batch.put_cf(facts, keys::RUNS_KEY, eggs_proto::encode(&runs));
         }
         let mark = DurableMark {
             number: self.last.number + 1,
@@ -144,6 +150,7 @@ impl LogWriter {
         self.last = mark;
         if synced && !early {
             self.mark_thread.raise(mark);
+            self.witness.end_batch(mark.number);
         }
         Ok(())
     }

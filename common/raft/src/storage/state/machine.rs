@@ -200,6 +200,14 @@ impl GroupMachine {
     fn apply_system_entry(&self, applied: LogId, system: &SystemEntry) -> Result<Vec<u8>, Fault> {
         let mut batch = WriteBatch::default();
         let reply = match system {
+            SystemEntry::SkipIds { now } => {
+                let view = GroupView::newest(&self.state, self.group);
+                let mut changed = eggs_machine::Overlay::new(&view);
+                self.machine.skip_ids(&mut changed, *now)?;
+                let changes = changed.into_changes();
+                self.state.put_changes(&mut batch, self.group, &changes)?;
+                Vec::new()
+            }
             SystemEntry::Digest { id } => {
                 let digests = &self.context.digests;
                 digests.begin(&self.state, (self.group, applied.index()), *id);

@@ -127,6 +127,7 @@ impl GroupMachine {
                 SystemEntry::RestoreBegin { .. }
                 | SystemEntry::RestorePart { .. }
                 | SystemEntry::RestoreEnd { .. }
+                | SystemEntry::SkipIds { .. }
                 | SystemEntry::Digest { .. },
                 known,
             ) => Ok(known),

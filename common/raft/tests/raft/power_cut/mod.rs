@@ -73,6 +73,7 @@ async fn check(cluster: &Cluster, promised: &[u64], known: &Acknowledged) {
 
 fn cluster(dir: tempfile::TempDir) -> Cluster {
     Cluster {
+        chunks: Default::default(),
         dir,
         network: MemoryNetwork::default(),
         nodes: vec![None],

@@ -32,7 +32,7 @@ pub(super) fn apply(
     dir.close(state)?;
     Ok(ShardReply::Linked(NewDentry {
         inode,
-        created: state.now,
+        created: state.name_time,
     }))
 }
 

@@ -5,9 +5,12 @@
 
 mod adopt;
 mod cache_attributes;
+mod dates;
+mod end_name;
 mod owners;
 mod parent;
 mod recount;
+mod references;
 
 use eggs_proto::audit::ShardRepair;
 use eggs_proto::shard::ShardReply;
@@ -48,7 +51,17 @@ impl Operation for ShardRepair {
                 state.read().directory(dir)?;
                 state.forget_report(dir, child)?;
             }
+            ShardRepair::EndName { owner, inode, end } => {
+                end_name::apply(state, &owner, inode, end)?;
+            }
+            ShardRepair::References {
+                file,
+                known,
+                foreign,
+            } => references::set(state, file, known, &foreign)?,
             ShardRepair::Carry { dir, name } => cache_attributes::apply(state, dir, &name)?,
+            ShardRepair::InodeDates { inode } => dates::of_inode(state, inode)?,
+            ShardRepair::NameDates { dir, name } => return dates::of_name(state, dir, &name),
             ShardRepair::ReportAgain { dir } => {
                 state.read().directory(dir)?;
                 if dir == InodeId::ROOT {

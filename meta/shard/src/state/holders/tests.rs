@@ -136,7 +136,12 @@ fn an_audit_finds_a_lost_holder_and_a_recount_restores_it() {
     let mut bench = Bench::new();
     let file = bench.create_file("f");
     bench.while_broken(|bench| {
-        let mut state = crate::state::ShardState::new(SHARD, bench.now, &mut bench.store).unwrap();
+        let mut state = crate::state::ShardState::new(
+            SHARD,
+            eggs_machine::ApplyContext::at(bench.now),
+            &mut bench.store,
+        )
+        .unwrap();
         state
             .change_holders(file, |holders| holders.local.clear())
             .unwrap();

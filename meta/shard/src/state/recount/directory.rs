@@ -167,7 +167,7 @@ impl ShardState<'_> {
     pub(crate) fn begin_recount_of_directory(&mut self, dir: InodeId) {
         self.recount = Some(RunningRecount::Directory(DirectoryRecount {
             dir,
-            began: self.now,
+            began: self.log_time,
             part: DirectoryPart::Dentries,
             after: Vec::new(),
             entries: 0,

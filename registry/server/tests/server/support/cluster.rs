@@ -48,10 +48,12 @@ pub fn report(domain: u32, class: StorageClass) -> ServiceReport {
 pub fn blocks(domain: u32) -> (Member, Condition) {
     let classes = [StorageClass::Hdd, StorageClass::Flash];
     let member = Member {
+        location: Default::default(),
         node: NodeId::new(ProcessRole::Blocks, domain),
         address: format!("127.0.0.1:{}", 12_000 + domain),
         groups: vec![],
         services: classes.map(|class| registration(domain, class)).into(),
+        devices: Vec::new(),
         http: Some(([127, 0, 0, 1], 13_000 + domain as u16).into()),
     };
     let condition = Condition {
@@ -66,6 +68,7 @@ pub fn blocks(domain: u32) -> (Member, Condition) {
 pub fn replica(role: ProcessRole, index: u32, groups: &[GroupId]) -> (Member, Condition) {
     let members: Vec<NodeId> = (0..3).map(|index| NodeId::new(role, index)).collect();
     let member = Member {
+        location: Default::default(),
         node: NodeId::new(role, index),
         address: format!("127.0.0.1:{}", 11_000 + index + 10 * role as u32),
         groups: groups
@@ -73,6 +76,7 @@ pub fn replica(role: ProcessRole, index: u32, groups: &[GroupId]) -> (Member, Co
             .map(|group| (*group, members.clone()))
             .collect(),
         services: vec![],
+        devices: Vec::new(),
         http: None,
     };
     let led = groups

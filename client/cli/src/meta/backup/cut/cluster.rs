@@ -97,6 +97,7 @@ pub(in crate::meta::backup) async fn piece(
         | MetaReply::Pinned(_)
         | MetaReply::Restoring(_)
         | MetaReply::Digest(_)
+        | MetaReply::Survey(_)
         | MetaReply::Space(_) => Err(nonsense(node)),
     }
 }

@@ -1,0 +1,76 @@
+//! The survey at the end of a run: reads every file that has a name, and then asks for the health.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use eggs_client::{Client, ClientError};
+use eggs_proto::registry::Severity;
+use eggs_proto::{InodeId, InodeKind};
+use futures::stream::{self, StreamExt as _};
+use tokio::time::{Instant, sleep};
+
+use crate::history::FileSurvey;
+
+/// Files that are read at the same time.
+const FILES_PARALLEL: usize = 8;
+/// Size of a read.
+const PIECE_BYTES: usize = 4 << 20;
+/// Attempts after errors that may pass.
+const ATTEMPTS: usize = 3;
+/// The cluster has so long after a failed read to report it, with room for a loaded machine.
+const NOTICED: Duration = Duration::from_secs(60);
+
+pub(super) async fn survey(client: &Client) -> Result<FileSurvey> {
+    let (mut files, mut walk) = (Vec::new(), client.walk_tree(InodeId::ROOT));
+    while let Some(found) = with_attempts(async || walk.next().await)
+        .await
+        .context("list all files")?
+    {
+        let dentry = found.entry.dentry;
+        let is_inline = dentry.attributes.is_some_and(|it| it.physical_bytes == 0);
+        if dentry.inode.kind() == InodeKind::File && !is_inline {
+            files.push((found.path, dentry.inode));
+        }
+    }
+    let reads = stream::iter(files).map(|(path, file)| async move {
+        let read = with_attempts(async || read_whole(client, file).await).await;
+        let error = read.err().filter(|error| !error.is_not_found())?;
+        Some(format!("/{}: {error}", String::from_utf8_lossy(&path)))
+    });
+    let results: Vec<_> = reads.buffered(FILES_PARALLEL).collect().await;
+    let unreadable: Vec<String> = results.into_iter().flatten().collect();
+    let begin = Instant::now();
+    loop {
+        let health = with_attempts(async || client.health().await).await?;
+        let is_ok = health.severity == Severity::Ok;
+        if !is_ok || unreadable.is_empty() || begin.elapsed() > NOTICED {
+            let findings = health.findings.into_iter().map(|found| found.code);
+            return Ok(FileSurvey {
+                unreadable,
+                is_health_ok: is_ok,
+                findings: findings.collect(),
+            });
+        }
+        sleep(Duration::from_millis(200)).await;
+    }
+}
+
+async fn read_whole(client: &Client, file: InodeId) -> Result<(), ClientError> {
+    let reader = client.open(file).await?;
+    for offset in (0..reader.size()).step_by(PIECE_BYTES) {
+        reader.read_at(offset, PIECE_BYTES).await?;
+    }
+    Ok(())
+}
+
+async fn with_attempts<T>(
+    mut work: impl AsyncFnMut() -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    for _ in 1..ATTEMPTS {
+        match work().await {
+            Err(error) if error.is_retryable() => {}
+            decided => return decided,
+        }
+    }
+    work().await
+}

@@ -1,0 +1,64 @@
+//! The commands of `docs/operate/catch-up.md`.
+
+use std::fs;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use eggs_client::{Client, ClientConfig};
+use eggs_harness::nemesis::outrun_log;
+use eggs_harness::{HandCluster, OperatorPage, until};
+use eggs_rpc::{Credentials, PeerRole};
+use rustix::process::{Signal, kill_process};
+
+use crate::by_hand::hosts;
+
+const PAGE: OperatorPage<'_> = OperatorPage(include_str!("../../../../docs/operate/catch-up.md"));
+const BOUND: Duration = Duration::from_secs(120);
+const OTHERS: [&str; 2] = ["shard0", "shard1"];
+
+fn signal_others(cluster: &mut HandCluster, signal: Signal) -> Result<()> {
+    for name in OTHERS {
+        kill_process(cluster.pid(name).context("it has ended")?, signal)?;
+    }
+    Ok(())
+}
+
+fn outrun(cluster: &HandCluster) -> Result<()> {
+    let registry = cluster.run("echo -n $REGISTRY")?.ok()?;
+    let registry = registry.split(',').map(str::parse);
+    let secret = cluster.path("/etc/eggsfs/client", 0);
+    let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
+    let config = ClientConfig::new(registry.collect::<Result<_, _>>()?, credentials, "test");
+    let writing = async { outrun_log(&Client::connect(config).await?).await };
+    tokio::runtime::Runtime::new()?.block_on(writing)
+}
+
+#[test]
+fn health_shows_a_returning_replica_until_it_has_caught_up() -> Result<()> {
+    hosts()?.with_logs(|cluster| {
+        cluster.start_all(3, "20M=1+2")?;
+        cluster.kill(&["shard2"]);
+        outrun(cluster)?;
+
+        // A directory in the place of the staged file holds the transfer up.
+        signal_others(cluster, Signal::STOP)?;
+        let start = PAGE.commands();
+        cluster.type_command(start.first().context("a command")?, 2)?;
+        until("shard2 serves again", BOUND, || {
+            cluster.log("shard2").matches(" serving ").count() > 1
+        })?;
+        let staged = cluster.path("/srv/eggsfs/shard2/raft/staging/0", 2);
+        fs::create_dir(&staged)?;
+        signal_others(cluster, Signal::CONT)?;
+        until("the transfer fails", BOUND, || {
+            cluster.log("shard2").contains("cannot be staged")
+        })?;
+        cluster.follow(PAGE.section("Watch the progress")?, &[2])?;
+
+        fs::remove_dir(&staged)?;
+        cluster.follow(PAGE.section("Wait for the end")?, &[2])?;
+        let logs = OTHERS.map(|name| cluster.log(name)).concat();
+        ensure!(logs.matches("has installed the state").count() == 1);
+        Ok(())
+    })
+}

@@ -1,0 +1,111 @@
+//! The commands of `docs/operate/reset-host.md`. Host 1 is reset, host 2 is stale, and host 0 has
+//! the newest data.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use eggs_harness::{HandCluster, OperatorPage, eventually, until};
+
+use crate::by_hand::hosts;
+
+const PAGE: OperatorPage<'_> = OperatorPage(include_str!("../../../../docs/operate/reset-host.md"));
+const BOUND: Duration = Duration::from_secs(120);
+const SHARDS: &[&str] = &["shard"];
+/// With the registry, no running process remembers how far host 1 had got.
+const WITH_REGISTRY: &[&str] = &["shuckle", "shard"];
+
+fn kill(cluster: &mut HandCluster, kinds: &[&str], hosts: &[usize]) {
+    for (kind, host) in kinds.iter().flat_map(|k| hosts.iter().map(move |h| (k, h))) {
+        cluster.kill(&[&format!("{kind}{host}")]);
+    }
+}
+
+fn start(cluster: &mut HandCluster, kinds: &[&str], hosts: &[usize]) -> Result<()> {
+    let mut names = kinds.iter().flat_map(|k| hosts.iter().map(move |h| (k, h)));
+    names.try_for_each(|(kind, host)| cluster.start(&format!("{kind}{host}"), ""))
+}
+
+/// Hosts 0 and 1 acknowledge the files in `/newer`. Then host 1 is reset, and all three are down.
+fn reset(cluster: &mut HandCluster, kinds: &[&str]) -> Result<()> {
+    kill(cluster, kinds, &[2, 1]);
+    let dirs = kinds.iter().map(|kind| format!("/srv/eggsfs/{kind}1"));
+    for dir in dirs.clone() {
+        cluster.run(&format!("cp -a {dir} {dir}.snapshot"))?.ok()?;
+    }
+    start(cluster, kinds, &[1])?;
+    cluster.wait_for_status("GROUP_QUORUM_AT_RISK")?;
+    cluster.write_files("/newer", 8, 1000)?;
+    kill(cluster, kinds, &[0, 1]);
+    for dir in dirs {
+        let line = format!("rm -r {dir}; mv {dir}.snapshot {dir}");
+        cluster.run(&line)?.ok()?;
+    }
+    Ok(())
+}
+
+fn fork(cluster: &mut HandCluster) -> Result<()> {
+    cluster.start_all(3, "20M=1+2")?;
+    reset(cluster, WITH_REGISTRY)?;
+    start(cluster, WITH_REGISTRY, &[1, 2])?;
+    eventually(BOUND, || cluster.run("eggscli write /later text")?.ok())?;
+    ensure!(cluster.check_files("/newer").is_err(), "nothing was lost");
+    start(cluster, WITH_REGISTRY, &[0])?;
+    cluster.follow(PAGE.section("Recognise a fork")?, &[0])?;
+    cluster
+        .wait_for_status("kept on shuckle0, shard0: shard-000")
+        .map(drop)
+}
+
+#[test]
+fn a_reset_host_waits_for_the_newer_one_and_is_rebuilt() -> Result<()> {
+    hosts()?.with_logs(|cluster| {
+        cluster.start_all(3, "20M=1+2")?;
+        reset(cluster, SHARDS)?;
+        start(cluster, SHARDS, &[1, 2])?;
+        until("shard1 waits", BOUND, || {
+            cluster.log("shard1").contains("wait for its new name")
+        })?;
+        cluster.wait_for_status("GROUP_WITHOUT_QUORUM")?;
+        cluster.follow(PAGE.section("Let it be rebuilt")?, &[0])?;
+        cluster.check_files("/newer")?;
+
+        // A store that is known as an older copy starts under its name if the operator says so.
+        cluster.kill(&["shard0"]);
+        cluster.run("touch /srv/eggsfs/shard0/raft/reset")?.ok()?;
+        cluster.follow(PAGE.section("Start an older copy on purpose")?, &[0])?;
+        let is_gone = |name| {
+            !cluster
+                .path("/srv/eggsfs/shard0/raft", 0)
+                .join(name)
+                .exists()
+        };
+        until("shard0 starts", BOUND, || is_gone("trusted"))?;
+        ensure!(is_gone("reset") && !cluster.log("shard0").contains("new name"));
+        cluster.wait_healthy()
+    })
+}
+
+#[test]
+fn an_operator_keeps_the_running_history_of_a_fork() -> Result<()> {
+    hosts()?.with_logs(|cluster| {
+        fork(cluster)?;
+        let commands = PAGE.section("Keep the running history")?.commands();
+        for kind in WITH_REGISTRY {
+            for mut command in commands.clone() {
+                command.line = command.line.replace("shard", kind);
+                cluster.type_command(&command, 0)?;
+            }
+        }
+        cluster.wait_healthy()?;
+        cluster.run("eggscli cat /later")?.ok().map(drop)
+    })
+}
+
+#[test]
+fn an_operator_keeps_the_newer_history_of_a_fork() -> Result<()> {
+    hosts()?.with_logs(|cluster| {
+        fork(cluster)?;
+        cluster.follow(PAGE.section("Keep the other history")?, &[0])?;
+        cluster.check_files("/newer")
+    })
+}

@@ -1,0 +1,178 @@
+//! Decides whether an extent has the scheme and the storage class of a policy. Pure.
+//!
+//! The size of stripes does not count: it is not worth reading and writing every byte.
+
+use std::collections::BTreeSet;
+
+use eggs_proto::{
+    Attributes, ClusterMap, DATA_BLOCKS_MAX, Extent, ExtentBody, ExtentLayout, ExtentPlan,
+    PARITY_BLOCKS_MAX, PolicySet, Scheme, ServiceState, StorageClass, Time,
+};
+
+/// No scheme needs more failure domains.
+const DOMAINS_MAX: usize = DATA_BLOCKS_MAX + PARITY_BLOCKS_MAX;
+
+/// The number of failure domains with disks of each class, up to the most that a scheme can use.
+///
+/// Disks that are away or full count, so that an outage changes no decision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClassDomains {
+    hdd: usize,
+    flash: usize,
+}
+
+/// An extent that is not stored as its policy says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OutdatedExtent {
+    /// The extent. It is in blocks.
+    pub extent: Extent,
+    /// Its present scheme and class.
+    pub stored: (Scheme, StorageClass),
+    /// How to store it.
+    pub plan: ExtentPlan,
+}
+
+impl ClassDomains {
+    /// Counts the failure domains of a cluster.
+    pub fn of(map: &ClusterMap) -> Self {
+        let count = |class| {
+            let mut seen = BTreeSet::new();
+            let disks = map.services.iter();
+            disks
+                .filter(|disk| disk.class == class && disk.state != ServiceState::Decommissioned)
+                .filter(|disk| seen.insert(disk.domain))
+                .take(DOMAINS_MAX)
+                .count()
+        };
+        Self {
+            hdd: count(StorageClass::Hdd),
+            flash: count(StorageClass::Flash),
+        }
+    }
+
+    /// The most failure domains that one class has.
+    pub fn most(self) -> usize {
+        self.hdd.max(self.flash)
+    }
+
+    /// Takes the other class if the planned one has too few failure domains, as a shard does.
+    pub(crate) fn adapt(self, plan: ExtentPlan) -> ExtentPlan {
+        let (own, others, other) = match plan.class {
+            StorageClass::Hdd => (self.hdd, self.flash, StorageClass::Flash),
+            StorageClass::Flash => (self.flash, self.hdd, StorageClass::Hdd),
+        };
+        let is_better = |needed: usize| own < needed && others >= needed;
+        if is_better(plan.scheme.blocks()) || is_better(plan.scheme.blocks_min()) {
+            ExtentPlan {
+                class: other,
+                ..plan
+            }
+        } else {
+            plan
+        }
+    }
+}
+
+impl OutdatedExtent {
+    /// Compares an extent of a file with the policies of its directory. An old file belongs on HDD
+    /// if the policy by age says so. Inline extents and holes are never outdated.
+    pub(crate) fn of(
+        extent: Extent,
+        (file, now): (&Attributes, Time),
+        policies: &PolicySet,
+        domains: ClassDomains,
+    ) -> Option<Self> {
+        let ExtentBody::Blocks { class, layout, .. } = &extent.body else {
+            return None;
+        };
+        let mut plan = policies.plan(extent.size);
+        if policies.age.is_due(file, now) {
+            plan.class = StorageClass::Hdd;
+        }
+        let (plan, stored) = (domains.adapt(plan), (layout.scheme, *class));
+        (stored != (plan.scheme, plan.class)).then_some(Self {
+            extent,
+            stored,
+            plan,
+        })
+    }
+
+    /// The layout that the extent is going to have.
+    pub fn layout(&self) -> ExtentLayout {
+        ExtentLayout::for_size(self.extent.size, self.plan.scheme, self.plan.stripe_bytes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::StorageClass::Hdd;
+    use eggs_proto::{FileTime, InodeId};
+
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+    const DAY_MS: u64 = 86_400_000;
+    const WRITTEN: Time = Time(100 * DAY_MS);
+    const LARGE: ClassDomains = ClassDomains { hdd: 14, flash: 14 };
+
+    /// The target of an extent of a file with this age in ms. It moves to HDD after a day.
+    fn target(
+        (size, data, parity, class): (u64, u8, u8, StorageClass),
+        domains: ClassDomains,
+        age_ms: u64,
+    ) -> Option<String> {
+        let body = ExtentBody::Blocks {
+            class,
+            layout: ExtentLayout::for_size(size, Scheme { data, parity }, 4096),
+            blocks: Vec::new(),
+        };
+        let file = Attributes {
+            inode: InodeId::ROOT,
+            size,
+            physical_bytes: 0,
+            links: 1,
+            mode: 0,
+            uid: 0,
+            gid: 0,
+            mtime: FileTime::from(WRITTEN),
+            ctime: FileTime::from(WRITTEN),
+            atime: FileTime::from(WRITTEN),
+            created: FileTime::from(WRITTEN),
+            version: InodeId::ROOT,
+        };
+        let mut policies = PolicySet::default();
+        policies.age.hdd_after_ms = Some(DAY_MS);
+        let offset = 0;
+        let extent = Extent { offset, size, body };
+        let outdated = OutdatedExtent::of(
+            extent,
+            (&file, Time(WRITTEN.0 + age_ms)),
+            &policies,
+            domains,
+        )?;
+        Some(format!("{} {}", outdated.plan.scheme, outdated.plan.class))
+    }
+
+    #[test]
+    fn scheme_and_class_count_and_stripes_do_not() {
+        assert_eq!(target((5 * MIB, 10, 4, Hdd), LARGE, 0), None);
+        assert_eq!(target((5 * MIB, 1, 2, Hdd), LARGE, 0).unwrap(), "10+4 HDD");
+        assert_eq!(target((MIB, 4, 4, Hdd), LARGE, 0).unwrap(), "4+4 FLASH");
+    }
+
+    #[test]
+    fn an_old_file_stays_on_hard_disks() {
+        assert_eq!(target((MIB, 4, 4, Hdd), LARGE, DAY_MS), None);
+        assert_eq!(target((MIB, 1, 2, Hdd), LARGE, DAY_MS).unwrap(), "4+4 HDD");
+    }
+
+    #[test]
+    fn a_class_with_too_few_domains_is_no_target() {
+        for (hdd, flash) in [(14, 0), (14, 7), (5, 4)] {
+            let domains = ClassDomains { hdd, flash };
+            assert_eq!(target((MIB, 4, 4, Hdd), domains, 0), None, "{domains:?}");
+        }
+        let domains = ClassDomains { hdd: 7, flash: 7 };
+        assert_eq!(target((MIB, 4, 4, Hdd), domains, 0).unwrap(), "4+4 FLASH");
+    }
+}

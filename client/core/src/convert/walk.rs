@@ -1,0 +1,160 @@
+//! Searches a tree for outdated extents.
+
+use eggs_proto::conversion::ConversionScope;
+use eggs_proto::shard::DirectoryCursor;
+use eggs_proto::{Attributes, Extent, InodeId, InodeKind, Refusal, Time};
+use futures::stream::{self, StreamExt as _};
+use serde::{Deserialize, Serialize};
+
+use super::target::{ClassDomains, OutdatedExtent};
+use crate::client::Client;
+use crate::error::ClientError;
+use crate::namespace::ExtentSource;
+
+/// Entries per request. The walk remembers at most so many directories for each level of the tree.
+const PAGE: u32 = 256;
+/// Files that are visited at the same time.
+const FILES_PARALLEL: usize = 16;
+
+/// A walk through the files of a scope. Unlike [`TreeWalk`](crate::TreeWalk), it can be stored and
+/// continued by another process. It may miss files that are moved meanwhile.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConversionWalk {
+    /// Directories, with the position of their next page. The last one is next.
+    pending: Vec<(InodeId, Option<DirectoryCursor>)>,
+    /// The only file of the scope.
+    file: Option<InodeId>,
+}
+
+/// Some files of one directory.
+pub struct ConversionBatch {
+    dir: InodeId,
+    /// Files of other shards come without attributes.
+    files: Vec<(InodeId, Option<Attributes>)>,
+}
+
+/// Some outdated extents of a file. A large file is visited several times.
+pub struct OutdatedFile {
+    /// The directory whose policies count.
+    pub dir: InodeId,
+    /// The file.
+    pub attributes: Attributes,
+    /// At least one.
+    pub extents: Vec<OutdatedExtent>,
+    /// True for the first visit of the file.
+    pub is_first: bool,
+}
+
+impl ConversionWalk {
+    /// Starts a walk.
+    pub fn new(scope: ConversionScope) -> Self {
+        Self {
+            pending: vec![(scope.dir, None)],
+            file: scope.file,
+        }
+    }
+
+    /// Returns the next files, or `None` at the end. After an error, the walk goes on with the next
+    /// directory.
+    pub async fn next(&mut self, client: &Client) -> Option<Result<ConversionBatch, ClientError>> {
+        let (dir, after) = self.pending.pop()?;
+        let mut files = Vec::from_iter(self.file.map(|file| (file, None)));
+        if files.is_empty() {
+            let page = match client.list(dir, after, PAGE).await {
+                Ok(page) => page,
+                Err(error) if error.is_not_found() => {
+                    return Some(Ok(ConversionBatch { dir, files }));
+                }
+                Err(error) => return Some(Err(error)),
+            };
+            let next = page.cursor().filter(|_| page.more);
+            self.pending.extend(next.map(|next| (dir, Some(next))));
+            for dentry in page.entries.into_iter().map(|entry| entry.dentry) {
+                match dentry.inode.kind() {
+                    InodeKind::Directory => self.pending.push((dentry.inode, None)),
+                    InodeKind::File => files.push((dentry.inode, dentry.attributes)),
+                    InodeKind::Symlink => {}
+                }
+            }
+        }
+        Some(Ok(ConversionBatch { dir, files }))
+    }
+}
+
+impl ConversionBatch {
+    /// The number of files.
+    pub fn files(&self) -> usize {
+        self.files.len()
+    }
+
+    /// Leaves out the files that are not wanted.
+    pub fn retain(&mut self, is_wanted: impl Fn(InodeId) -> bool) {
+        self.files.retain(|(file, _)| is_wanted(*file));
+    }
+
+    /// Calls `visit` with all outdated extents, for several files at the same time. Returns the
+    /// files that could not be examined.
+    pub async fn visit(
+        &self,
+        client: &Client,
+        visit: impl AsyncFn(OutdatedFile),
+    ) -> Vec<(InodeId, ClientError)> {
+        if self.files.is_empty() {
+            return Vec::new();
+        }
+        let (map, visit) = (client.map(), &visit);
+        let cluster = (ClassDomains::of(&map), map.time);
+        let results = stream::iter(&self.files).map(|(file, attributes)| async move {
+            match self
+                .visit_file(client, (*file, *attributes), cluster, visit)
+                .await
+            {
+                // The file was removed or replaced after it was listed.
+                Ok(()) | Err(ClientError::Refused(Refusal::NotFound | Refusal::NoSnapshot)) => None,
+                Err(error) => Some((*file, error)),
+            }
+        });
+        let results: Vec<_> = results.buffer_unordered(FILES_PARALLEL).collect().await;
+        results.into_iter().flatten().collect()
+    }
+
+    async fn visit_file(
+        &self,
+        client: &Client,
+        (file, attributes): (InodeId, Option<Attributes>),
+        (domains, now): (ClassDomains, Time),
+        visit: &impl AsyncFn(OutdatedFile),
+    ) -> Result<(), ClientError> {
+        let attributes = match attributes {
+            Some(attributes) => attributes,
+            None => client.stat(file).await?,
+        };
+        let source = ExtentSource {
+            file,
+            cookie: None,
+            version: None,
+        };
+        let (mut next, mut is_first) = ((attributes.physical_bytes > 0).then_some(0), true);
+        while let Some(offset) = next {
+            let page = client
+                .inner
+                .extents(source, offset, client.deadline())
+                .await?;
+            next = page.extents.last().map(Extent::end).filter(|_| page.more);
+            let policies = client.policies(self.dir).await?;
+            let judge = |extent| OutdatedExtent::of(extent, (&attributes, now), &policies, domains);
+            let extents: Vec<_> = page.extents.into_iter().filter_map(judge).collect();
+            if !extents.is_empty() {
+                let outdated = OutdatedFile {
+                    dir: self.dir,
+                    attributes,
+                    extents,
+                    is_first,
+                };
+                visit(outdated).await;
+                is_first = false;
+            }
+        }
+        Ok(())
+    }
+}

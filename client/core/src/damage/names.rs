@@ -1,0 +1,163 @@
+//! Finds all paths of files: hard links, old versions, and those below removed directories.
+//!
+//! An inode knows its directories, but not its names. So this lists each directory on the way to
+//! the root, once for all files.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eggs_proto::shard::FileStage;
+use eggs_proto::{DEPTH_MAX, InodeId, LIST_ENTRIES_MAX, Name, Time};
+use futures::future::try_join_all;
+
+use crate::client::Client;
+use crate::error::ClientError;
+
+/// Requests at the same time.
+const PARALLEL: usize = 16;
+
+/// One name of a file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FileName {
+    /// What the name means.
+    pub kind: NameKind,
+    /// The absolute path. It begins with an inode number if a directory on the way has no name.
+    pub path: Vec<u8>,
+}
+
+/// How a path refers to a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum NameKind {
+    /// The path leads to the file.
+    Current,
+    /// A mount has saved the file for this path, and will show it.
+    Draft,
+    /// The file is the old version that was removed or replaced at this time.
+    Old(Time),
+}
+
+/// Directories, each with the children whose names are wanted.
+type WantedNames = BTreeMap<InodeId, BTreeSet<InodeId>>;
+/// A directory, a child, and its name there.
+type FoundName = (InodeId, InodeId, Name, NameKind);
+
+impl Client {
+    /// Finds the names of files, current ones first. A file that is gone has no entry. The list of
+    /// a file is empty for a second after it has moved to a directory of another shard.
+    pub async fn file_names(
+        &self,
+        files: &[InodeId],
+    ) -> Result<BTreeMap<InodeId, Vec<FileName>>, ClientError> {
+        let mut names: BTreeMap<InodeId, Vec<FileName>> = BTreeMap::new();
+        let (mut wanted, mut found) = (WantedNames::new(), Vec::new());
+        for some in files.chunks(PARALLEL) {
+            let mut asked = Vec::new();
+            for file in some {
+                asked.push(self.owners(*file));
+            }
+            for (file, owners) in some.iter().zip(try_join_all(asked).await?) {
+                let Some(owners) = owners else { continue };
+                names.insert(*file, Vec::new());
+                for dir in owners.dirs {
+                    wanted.entry(dir).or_default().insert(*file);
+                }
+                if let FileStage::Draft(place) = owners.stage {
+                    wanted.entry(place.dir).or_default();
+                    found.push((place.dir, *file, place.name, NameKind::Draft));
+                }
+            }
+        }
+        self.add_ancestors(&mut wanted).await?;
+        for (dir, children) in &wanted {
+            match self.find_names(*dir, children).await {
+                Err(error) if error.is_not_found() => {}
+                in_dir => found.extend(in_dir?),
+            }
+        }
+        // A directory has one name. It may have an old one too, if it was restored meanwhile.
+        let mut parents = BTreeMap::new();
+        for (dir, child, name, _) in found.iter().filter(|found| found.1.is_directory()) {
+            parents.entry(*child).or_insert((*dir, name));
+        }
+        for (dir, file, name, kind) in &found {
+            if let Some(of_file) = names.get_mut(file) {
+                let (kind, path) = (*kind, path_of(&parents, *dir, name));
+                of_file.push(FileName { kind, path });
+            }
+        }
+        names.values_mut().for_each(|of_file| of_file.sort());
+        Ok(names)
+    }
+
+    async fn add_ancestors(&self, wanted: &mut WantedNames) -> Result<(), ClientError> {
+        let mut open: Vec<InodeId> = wanted.keys().copied().collect();
+        while let Some(dir) = open.pop() {
+            let parent = match self.directory(dir).await {
+                Err(error) if error.is_not_found() => continue,
+                info => info?.parent,
+            };
+            if parent != dir {
+                if !wanted.contains_key(&parent) {
+                    open.push(parent);
+                }
+                wanted.entry(parent).or_default().insert(dir);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the entries of a directory, and then its old versions.
+    async fn find_names(
+        &self,
+        dir: InodeId,
+        children: &BTreeSet<InodeId>,
+    ) -> Result<Vec<FoundName>, ClientError> {
+        let mut found = Vec::new();
+        // A file may have more names, so only directories end the search.
+        let mut open = children.clone();
+        let mut next = Some(None);
+        while let Some(after) = next.take().filter(|_| !open.is_empty()) {
+            let page = match self.list(dir, after, LIST_ENTRIES_MAX).await {
+                Err(error) if error.is_not_found() => break, // removed, but it has old versions
+                page => page?,
+            };
+            next = page.cursor().filter(|_| page.more).map(Some);
+            for entry in page.entries {
+                let child = entry.dentry.inode;
+                if open.contains(&child) {
+                    found.push((dir, child, entry.name, NameKind::Current));
+                    if child.is_directory() {
+                        open.remove(&child);
+                    }
+                }
+            }
+        }
+        let mut next = Some(None);
+        while let Some(after) = next.take().filter(|_| !open.is_empty()) {
+            let page = self.snapshots(dir, after, LIST_ENTRIES_MAX).await?;
+            let last = page.snapshots.last().filter(|_| page.more);
+            next = last.map(|last| Some(last.key.clone()));
+            for old in page.snapshots {
+                if old.owned && open.contains(&old.inode) {
+                    found.push((dir, old.inode, old.key.name, NameKind::Old(old.removed)));
+                }
+            }
+        }
+        Ok(found)
+    }
+}
+
+fn path_of(parents: &BTreeMap<InodeId, (InodeId, &Name)>, dir: InodeId, name: &Name) -> Vec<u8> {
+    let (mut at, mut way) = (dir, vec![name.as_bytes()]);
+    while let Some((parent, name)) = parents.get(&at).filter(|_| way.len() <= DEPTH_MAX) {
+        way.push(name.as_bytes());
+        at = *parent;
+    }
+    let top = if at == InodeId::ROOT {
+        String::new()
+    } else {
+        at.to_string()
+    };
+    way.push(top.as_bytes());
+    way.reverse();
+    way.join(&b'/')
+}

@@ -1,0 +1,101 @@
+//! Gives an extent whose blocks are gone new ones, with a copy of its bytes. For servers (ADR 70).
+
+use eggs_proto::forward::ContentPiece;
+use eggs_proto::shard::{CertifyExtent, FoundContent, NewExtent, RelinkExtent};
+use eggs_proto::{Extent, ExtentBody, ExtentPlan, InodeId};
+
+use super::commit::NO_ATTRIBUTES;
+use super::exclusions::avoided;
+use super::store_blocks::store_blocks;
+use super::transient::NewFile;
+use crate::client::Client;
+use crate::error::ClientError;
+
+impl Client {
+    /// Stores the pieces as this extent of a file, with its scheme. The file keeps its version and
+    /// times. Fails with `Changed` if the extent has changed meanwhile.
+    pub async fn refill_extent(
+        &self,
+        file: InodeId,
+        extent: &Extent,
+        pieces: &[ContentPiece],
+    ) -> Result<(), ClientError> {
+        let offset = extent.offset;
+        let mut content = Vec::new();
+        for piece in pieces {
+            content.extend(self.read_piece(file, offset, piece).await?);
+        }
+        let (
+            ExtentBody::Blocks {
+                class,
+                layout,
+                blocks,
+            },
+            true,
+        ) = (&extent.body, content.len() as u64 == extent.size)
+        else {
+            return Err(ClientError::Damaged { file, offset });
+        };
+        let plan = ExtentPlan {
+            scheme: layout.scheme,
+            class: *class,
+            stripe_bytes: layout.cell_bytes.saturating_mul(layout.scheme.data.into()),
+        };
+        let encoded = self.encode_anew(content.into(), plan).await?;
+        let scratch = NewFile {
+            client: self.clone(),
+            dir: InodeId::ROOT,
+            shard: file.shard(),
+            attributes: NO_ATTRIBUTES,
+            note: format!("restore of {file}"),
+        };
+        let new = NewExtent {
+            size: encoded.size,
+            class: encoded.class,
+            layout: encoded.layout,
+            checksums: encoded.checksums.clone(),
+            exclude: avoided(&self.inner).failed,
+        };
+        // Dropping the transient file aborts it.
+        let (scratch, placed) = scratch.create_with(new).await?;
+        let certify = CertifyExtent {
+            file: scratch.file,
+            cookie: scratch.cookie,
+            offset: 0,
+            proofs: store_blocks(&scratch, 0, encoded, placed).await?.proofs,
+        };
+        self.shard_change(file.shard(), certify).await?;
+        let relink = RelinkExtent {
+            file,
+            offset,
+            seen: blocks.iter().map(|block| block.block).collect(),
+            content: FoundContent::Copy {
+                scratch: scratch.file,
+                cookie: scratch.cookie,
+            },
+        };
+        self.shard_change(file.shard(), relink).await?;
+        scratch.settle();
+        Ok(())
+    }
+
+    /// Returns fewer bytes than the piece has if its extent is too short.
+    async fn read_piece(
+        &self,
+        file: InodeId,
+        offset: u64,
+        ContentPiece { body, start, size }: &ContentPiece,
+    ) -> Result<Vec<u8>, ClientError> {
+        let bytes = match body {
+            ExtentBody::Hole => return Ok(vec![0; *size as usize]),
+            ExtentBody::Inline(bytes) => bytes.clone().into(),
+            ExtentBody::Blocks { .. } => {
+                let (size, body) = (start.saturating_add(*size), body.clone());
+                self.read_verified(file, &Extent { offset, size, body })
+                    .await?
+            }
+        };
+        let range = *start as usize..start.saturating_add(*size) as usize;
+        Ok(bytes.get(range).unwrap_or_default().to_vec())
+    }
+}

@@ -1,0 +1,98 @@
+//! What collectors and shards tell the registry about the data.
+//!
+//! Reports name inodes, never paths. Paths change, and the health report is public.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::LostDisks;
+use crate::{ClusterMap, InodeId, Policy, Scheme, ShardId, StorageClass, Time};
+
+/// Most files that the report of one shard names.
+pub const SHARD_EXAMPLES_MAX: usize = 3;
+/// Most files that a [`DataStatus`] names.
+pub const EXAMPLES_MAX: usize = 16;
+
+/// News about the data, for the registry.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DataNews {
+    /// The damaged files of these shards were counted. Each count replaces the one before.
+    Counted(Vec<(ShardId, ShardDamage)>),
+    /// The scrub has reached the end of these shards.
+    Scrubbed(Vec<ShardId>),
+    /// A shard refused a write for lack of space.
+    Refused(RefusedWrite),
+    /// The root directory has these extent and class policies now.
+    RootPolicies(Vec<Policy>),
+    /// The extent or class policy of another directory has changed.
+    OtherPolicy,
+}
+
+/// The damaged files of one shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShardDamage {
+    /// Files with an extent that has lost more blocks than it has parity.
+    pub unreadable: u32,
+    /// Other files with an extent that survives fewer losses than its scheme promises.
+    pub endangered: u32,
+    /// Old versions that cannot be read. They raise no alarm: deleting a file accepts its loss.
+    pub old_unreadable: u32,
+    /// Whether the count stopped at a limit, so that there are more.
+    pub is_partial: bool,
+    /// At most [`SHARD_EXAMPLES_MAX`] unreadable files, or else endangered ones.
+    pub examples: Vec<InodeId>,
+    /// The lost disks that the count includes.
+    pub lost_disks: LostDisks,
+}
+
+/// The damaged files of the whole cluster, and its scrub.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataStatus {
+    /// See [`ShardDamage::unreadable`].
+    pub unreadable: u64,
+    /// See [`ShardDamage::endangered`].
+    pub endangered: u64,
+    /// See [`ShardDamage::old_unreadable`].
+    pub old_unreadable: u64,
+    /// Whether there may be more than these.
+    pub is_partial: bool,
+    /// At most [`EXAMPLES_MAX`] files, unreadable ones first.
+    pub examples: Vec<InodeId>,
+    /// Every shard was scrubbed to its end at this time or later. `None` before the first scrub.
+    pub scrubbed: Option<Time>,
+}
+
+/// Why a shard refused a write with `NoSpace`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RefusedWrite {
+    /// Too few failure domains had room for the blocks of an extent.
+    NoRoom {
+        /// The scheme of the extent.
+        scheme: Scheme,
+        /// Size of each block, in bytes.
+        block_bytes: u64,
+    },
+    /// The cluster map showed room, but the disks refused the blocks or did not answer.
+    DisksFailed,
+}
+
+impl RefusedWrite {
+    /// Explains the refusal of a new extent with the cluster map.
+    pub fn of_extent(map: &ClusterMap, scheme: Scheme, block_bytes: u64) -> Self {
+        let has_room = |class| {
+            let disks = map.services.iter().filter(|info| info.class == class);
+            let fitting = disks.filter(|info| info.has_room_for(block_bytes));
+            let domains: BTreeSet<_> = fitting.map(|info| info.domain).collect();
+            domains.len() >= scheme.blocks_min()
+        };
+        // Placement falls back to the other class.
+        if has_room(StorageClass::Hdd) || has_room(StorageClass::Flash) {
+            return Self::DisksFailed;
+        }
+        Self::NoRoom {
+            scheme,
+            block_bytes,
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! Decides how many further losses an extent survives.
+//!
+//! The unit of loss is the failure domain. An extent is measured against its own scheme, so a later
+//! change of the policy endangers no file.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    BlockServiceId, BlockServiceInfo, BlockState, ClusterMap, Extent, ExtentBody, FailureDomainId,
+    Scheme, ServiceState, StorageClass,
+};
+
+/// A decommissioned disk is silent after so many milliseconds. Its state does not show that.
+const SILENT_MS: u64 = 10_000;
+
+/// An extent that survives fewer losses than its scheme promises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ExtentRisk {
+    /// How many more failure domains the extent can lose. `None` if it has lost too many blocks.
+    pub spare: Option<u8>,
+    /// Its scheme.
+    pub scheme: Scheme,
+    /// Blocks that a check found corrupt or absent.
+    pub damaged: u8,
+    /// Blocks that were never written.
+    pub missing: u8,
+    /// Blocks on silent disks. They return with their disks.
+    pub silent: u8,
+    /// Blocks in a failure domain that has another block of the extent.
+    pub crowded: u8,
+    /// Whether the extent can be read, and enough failure domains take blocks to restore it.
+    pub is_repairable: bool,
+}
+
+/// Identifies the set of decommissioned disks that fell silent while they had blocks.
+///
+/// No other finding covers such a disk. So health waits for a count that includes it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LostDisks(u64);
+
+impl LostDisks {
+    /// The set in a cluster map with current times.
+    pub fn of(map: &ClusterMap) -> Self {
+        let lost = map.services.iter().filter(|info| {
+            info.state == ServiceState::Decommissioned && info.blocks > 0 && is_silent(map, info)
+        });
+        // Disks have random ids, so their sum is a good hash.
+        Self(lost.fold(0, |sum, info| sum.wrapping_add(info.service.0)))
+    }
+}
+
+fn is_silent(map: &ClusterMap, info: &BlockServiceInfo) -> bool {
+    match info.state {
+        ServiceState::Stale => true,
+        ServiceState::Decommissioned => map.time.ms_since(info.last_seen) >= SILENT_MS,
+        ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,
+    }
+}
+
+/// What a cluster map says about the safety of blocks.
+#[derive(Debug)]
+pub struct DiskFacts {
+    map: Arc<ClusterMap>,
+    suspects: Vec<BlockServiceId>,
+    has_moved_disks: bool,
+    lost_disks: LostDisks,
+    /// Failure domains that take blocks.
+    writable: BTreeMap<StorageClass, BTreeSet<FailureDomainId>>,
+}
+
+impl DiskFacts {
+    /// The facts of a cluster map with current times.
+    pub fn of(map: Arc<ClusterMap>) -> Self {
+        let silent = map.services.iter().filter(|info| is_silent(&map, info));
+        let nowhere = std::iter::once(BlockServiceId::NOWHERE);
+        let suspects = nowhere.chain(silent.map(|info| info.service)).collect();
+        let mut writable: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for info in map.services.iter().filter(|info| info.state.takes_writes()) {
+            writable.entry(info.class).or_default().insert(info.domain);
+        }
+        Self {
+            suspects,
+            has_moved_disks: false,
+            lost_disks: LostDisks::of(&map),
+            writable,
+            map,
+        }
+    }
+
+    /// Adds a disk whose blocks may share a failure domain with others, because it has moved.
+    pub fn add_moved_disk(&mut self, service: BlockServiceId) {
+        self.has_moved_disks = true;
+        if !self.suspects.contains(&service) {
+            self.suspects.push(service);
+        }
+    }
+
+    /// Returns true after [`Self::add_moved_disk`]. Many files of the suspects are then safe.
+    pub const fn has_moved_disks(&self) -> bool {
+        self.has_moved_disks
+    }
+
+    /// The cluster map.
+    pub fn map(&self) -> &ClusterMap {
+        &self.map
+    }
+
+    /// The services under which shards list all files at risk. The first is
+    /// [`BlockServiceId::NOWHERE`].
+    pub fn suspects(&self) -> &[BlockServiceId] {
+        &self.suspects
+    }
+
+    /// See [`LostDisks`].
+    pub const fn lost_disks(&self) -> LostDisks {
+        self.lost_disks
+    }
+
+    /// Returns true if a disk is known and sends heartbeats.
+    pub fn answers(&self, service: BlockServiceId) -> bool {
+        self.answering(service).is_some()
+    }
+
+    fn answering(&self, service: BlockServiceId) -> Option<&BlockServiceInfo> {
+        let info = self.map.service(service)?;
+        (!is_silent(&self.map, info)).then_some(info)
+    }
+
+    /// Returns `None` if the extent has all the redundancy of its scheme.
+    pub fn judge(&self, extent: &Extent) -> Option<ExtentRisk> {
+        let ExtentBody::Blocks {
+            class,
+            layout,
+            blocks,
+        } = &extent.body
+        else {
+            return None;
+        };
+        let (mut damaged, mut missing, mut silent) = (0u8, 0u8, 0u8);
+        let mut domains: BTreeMap<FailureDomainId, u8> = BTreeMap::new();
+        for block in blocks {
+            let count = match (block.state, self.answering(block.service)) {
+                (BlockState::Damaged, _) => &mut damaged,
+                (BlockState::Missing | BlockState::Pending, _) => &mut missing,
+                (BlockState::Stored, None) => &mut silent,
+                (BlockState::Stored, Some(info)) => domains.entry(info.domain).or_default(),
+            };
+            *count = count.saturating_add(1);
+        }
+        let scheme = layout.scheme;
+        let crowded = domains.values().map(|count| count - 1);
+        let crowded = crowded.fold(0, u8::saturating_add);
+        let spare = spare_domains(domains.into_values().collect(), scheme);
+        let writable = self.writable.get(class).map_or(0, BTreeSet::len);
+        (spare < Some(scheme.parity)).then_some(ExtentRisk {
+            spare,
+            scheme,
+            damaged,
+            missing,
+            silent,
+            crowded,
+            is_repairable: spare.is_some() && writable >= scheme.blocks(),
+        })
+    }
+}
+
+/// Takes the number of good blocks in each failure domain. The fullest domains fail first.
+fn spare_domains(mut counts: Vec<u8>, scheme: Scheme) -> Option<u8> {
+    counts.sort_unstable();
+    let good = counts.iter().copied().fold(0, u8::saturating_add);
+    let mut surplus = good.checked_sub(scheme.data)?;
+    let mut spare = 0;
+    while let Some(left) = counts.pop().and_then(|count| surplus.checked_sub(count)) {
+        (surplus, spare) = (left, spare + 1);
+    }
+    Some(spare)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{BlockId, Checksum, ExtentBlock, ExtentLayout, NodeId, ProcessRole, Time};
+
+    /// Disk `n` is in the failure domain `domains[n - 1]`.
+    fn map_of(domains: &[u32]) -> ClusterMap {
+        let disk = |(id, domain): (u64, &u32)| BlockServiceInfo {
+            service: BlockServiceId(id),
+            node: NodeId::new(ProcessRole::Blocks, *domain),
+            domain: FailureDomainId(*domain),
+            class: StorageClass::Hdd,
+            state: ServiceState::Active,
+            capacity_bytes: 2 << 40,
+            available_bytes: 1 << 40,
+            used_bytes: 1,
+            blocks: 1,
+            last_seen: Time(0),
+        };
+        ClusterMap {
+            services: (1..).zip(domains).map(disk).collect(),
+            ..ClusterMap::default()
+        }
+    }
+
+    /// An extent on the first disks, with a letter for the state of each block.
+    fn extent(data: u8, states: &str) -> Extent {
+        let block = |(id, letter)| ExtentBlock {
+            block: BlockId(id),
+            service: BlockServiceId(id),
+            checksum: Checksum(0),
+            state: match letter {
+                'd' => BlockState::Damaged,
+                'm' => BlockState::Missing,
+                _ => BlockState::Stored,
+            },
+        };
+        let parity = states.len() as u8 - data;
+        Extent {
+            offset: 0,
+            size: 5000,
+            body: ExtentBody::Blocks {
+                class: StorageClass::Hdd,
+                layout: ExtentLayout::for_size(5000, Scheme { data, parity }, 1 << 20),
+                blocks: (1..).zip(states.chars()).map(block).collect(),
+            },
+        }
+    }
+
+    fn facts(map: &ClusterMap) -> DiskFacts {
+        DiskFacts::of(Arc::new(map.clone()))
+    }
+
+    fn spare(map: &ClusterMap, data: u8, states: &str) -> Option<Option<u8>> {
+        let risk = facts(map).judge(&extent(data, states));
+        risk.map(|risk| risk.spare)
+    }
+
+    #[test]
+    fn each_lost_block_costs_one_failure_domain() {
+        let map = map_of(&[1, 2, 3, 4]);
+        assert_eq!(spare(&map, 2, "...."), None);
+        assert_eq!(spare(&map, 4, "...."), None, "no parity was promised");
+        assert_eq!(spare(&map, 2, "d..."), Some(Some(1)));
+        assert_eq!(spare(&map, 2, "d..m"), Some(Some(0)));
+        assert_eq!(spare(&map, 2, "dd.m"), Some(None));
+        assert_eq!(spare(&map, 2, "....."), Some(Some(2)), "an unknown disk");
+    }
+
+    #[test]
+    fn blocks_in_one_failure_domain_fail_together() {
+        assert_eq!(spare(&map_of(&[1, 2, 1]), 1, "..."), Some(Some(1)));
+        assert_eq!(spare(&map_of(&[1, 1, 1]), 1, "..."), Some(Some(0)));
+        assert_eq!(spare(&map_of(&[1, 1, 2, 3]), 2, "...."), Some(Some(1)));
+        let map = map_of(&[1, 1, 1, 2]);
+        let risk = facts(&map).judge(&extent(2, "....")).unwrap();
+        assert_eq!((risk.spare, risk.crowded), (Some(0), 2));
+        assert!(!risk.is_repairable, "two domains cannot hold four blocks");
+    }
+
+    #[test]
+    fn a_decommissioned_disk_counts_until_it_falls_silent() {
+        let mut map = map_of(&[1, 2, 3, 4]);
+        map.services[0].state = ServiceState::Decommissioned;
+        assert_eq!(spare(&map, 1, "..."), None);
+        assert_eq!(LostDisks::of(&map), LostDisks::default());
+        map.time = Time(SILENT_MS);
+        let facts = facts(&map);
+        let risk = facts.judge(&extent(1, "...")).unwrap();
+        assert_eq!((risk.spare, risk.silent), (Some(1), 1));
+        assert!(risk.is_repairable);
+        assert_eq!(facts.suspects(), [0, 1].map(BlockServiceId));
+        assert_ne!(facts.lost_disks(), LostDisks::default());
+    }
+}

@@ -1,0 +1,53 @@
+//! What a process with Raft replicas reports about them to the registry.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{GroupId, NodeId};
+
+/// Most troubles in one report.
+pub const TROUBLES_MAX: usize = 4096;
+
+/// How far the log store of a process has got. A store that does not contain an earlier position of
+/// its own was reset to a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StorePosition {
+    /// The random number of the run of batches that contains the batch.
+    pub run: u64,
+    /// The number of a synced batch.
+    pub batch: u64,
+}
+
+/// What is wrong with a replica. The worst kind comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum TroubleKind {
+    /// It has acknowledged entries that its group has lost. It keeps them and takes no part.
+    Forked,
+    /// It leads, and its group makes no progress.
+    Stalled,
+    /// Its state differs from that of other replicas.
+    Differs,
+    /// It is far behind its leader, or does not answer it.
+    Lags,
+    /// It has given no digest in several comparisons.
+    Unverified,
+}
+
+/// A replica that needs attention.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct ReplicaTrouble {
+    /// Its group.
+    pub group: GroupId,
+    /// Its process.
+    pub node: NodeId,
+    /// What is wrong.
+    pub kind: TroubleKind,
+}
+
+/// The report of one process.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplicaReport {
+    /// The position of its log store. `None` leaves the known position as it is.
+    pub position: Option<StorePosition>,
+    /// Troubles of its own replicas and of the groups that it leads; at most [`TROUBLES_MAX`].
+    pub troubles: Vec<ReplicaTrouble>,
+}

@@ -1,0 +1,77 @@
+//! News about the data, and the owners of a file.
+
+use eggs_proto::cdc::EntryName;
+use eggs_proto::damage::{DataNews, DataStatus, RefusedWrite, ShardDamage};
+use eggs_proto::shard::FileStage;
+use eggs_proto::{Scheme, ShardId, Time};
+use expect_test::expect;
+
+use crate::values::{DIR, FILE, name};
+use crate::{bytes_of, hex};
+
+pub fn status() -> DataStatus {
+    DataStatus {
+        unreadable: 1,
+        endangered: 2,
+        old_unreadable: 3,
+        is_partial: true,
+        examples: vec![FILE],
+        scrubbed: Some(Time(4)),
+    }
+}
+
+#[test]
+fn data_news() {
+    let damage = ShardDamage {
+        unreadable: 1,
+        endangered: 2,
+        old_unreadable: 3,
+        is_partial: true,
+        examples: vec![FILE],
+        ..ShardDamage::default()
+    };
+    pin!(
+        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy],
+        [
+            DataNews::Counted(vec![(ShardId(7), damage)]),
+            DataNews::Scrubbed(vec![ShardId(7)]),
+            DataNews::Refused(RefusedWrite::DisksFailed),
+            DataNews::RootPolicies(Vec::new()),
+            DataNews::OtherPolicy,
+        ],
+        expect![[r#"
+            Counted 0001070102030101818680808080800800
+            Scrubbed 010107
+            Refused 0201
+            RootPolicies 0300
+            OtherPolicy 04
+        "#]]
+    );
+    let scheme = Scheme { data: 1, parity: 2 };
+    pin!(
+        RefusedWrite[NoRoom, DisksFailed],
+        [RefusedWrite::NoRoom { scheme, block_bytes: 3 }, RefusedWrite::DisksFailed],
+        expect![[r#"
+            NoRoom 00010203
+            DisksFailed 01
+        "#]]
+    );
+}
+
+#[test]
+fn file_stages() {
+    let place = EntryName {
+        dir: DIR,
+        name: name(),
+    };
+    pin!(
+        FileStage[Named, Removed, Moved, Draft],
+        [FileStage::Named, FileStage::Removed, FileStage::Moved, FileStage::Draft(place)],
+        expect![[r#"
+            Named 00
+            Removed 01
+            Moved 02
+            Draft 038184808080808004016e
+        "#]]
+    );
+}

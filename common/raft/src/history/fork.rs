@@ -1,0 +1,170 @@
+//! Decides whether a follower may follow a new leader. Pure.
+//!
+//! In Raft every leader has all committed entries, and two entries with the same term and index are
+//! equal. After a reset neither holds: a group can even have two leaders in one term. So the
+//! follower compares the content of two entries, not only their ids.
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::LogId;
+
+/// The entries that a follower asks a new leader about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HistoryClaim {
+    /// The last entry that the follower knows to be committed.
+    pub(crate) committed: Option<LogId>,
+    /// Its last entry.
+    pub(crate) last: LogId,
+}
+
+/// What a log has at the indexes of a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct HistoryProof {
+    pub(crate) claim: HistoryClaim,
+    pub(crate) committed: Option<EntryProof>,
+    pub(crate) last: EntryProof,
+}
+
+/// What a log has at one index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum EntryProof {
+    /// The log ends before it.
+    Missing,
+    /// The log is purged beyond it, up to an entry of this term.
+    Purged { term: u64 },
+    /// An entry of this term. The last purged entry has no hash.
+    Held { term: u64, hash: Option<u64> },
+}
+
+/// What the follower knows about resets among the voters of its group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum VoterResets {
+    /// It knows of none.
+    None,
+    /// A voter has not answered yet.
+    Pending,
+    /// A voter has taken part after a reset.
+    Found,
+}
+
+/// What the follower does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ForkVerdict {
+    Follow,
+    /// It decides when the other voters have answered.
+    Wait,
+    /// The leader lacks entries that were acknowledged, or may have been.
+    Forked,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum EntryMatch {
+    Same,
+    Unknown,
+    Lacks,
+    /// The leader has another content under the same id.
+    Collides,
+}
+
+fn compare(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch {
+    let wanted = id.leader_id.term;
+    let own_hash = match own {
+        Some(EntryProof::Held { term, hash }) if term == wanted => hash,
+        Some(_) | None => None,
+    };
+    match leader {
+        EntryProof::Missing => EntryMatch::Lacks,
+        EntryProof::Purged { term } if term < wanted => EntryMatch::Lacks,
+        EntryProof::Purged { .. } => EntryMatch::Unknown,
+        EntryProof::Held { term, .. } if term != wanted => EntryMatch::Lacks,
+        EntryProof::Held { hash, .. } => match hash.zip(own_hash) {
+            Some((theirs, ours)) if theirs != ours => EntryMatch::Collides,
+            Some(_) | None => EntryMatch::Same,
+        },
+    }
+}
+
+/// Compares the follower's proof with that of the leader of `term`, for the same claim.
+pub(crate) fn judge(
+    own: &HistoryProof,
+    (term, leader): (u64, &HistoryProof),
+    resets: VoterResets,
+) -> ForkVerdict {
+    let committed = own.claim.committed.zip(leader.committed);
+    let committed = committed.map(|(id, proof)| compare(id, own.committed, proof));
+    if matches!(committed, Some(EntryMatch::Lacks | EntryMatch::Collides)) {
+        return ForkVerdict::Forked;
+    }
+    match compare(own.claim.last, Some(own.last), leader.last) {
+        EntryMatch::Same => ForkVerdict::Follow,
+        EntryMatch::Collides => ForkVerdict::Forked,
+        // A leader has written all entries of its term.
+        EntryMatch::Lacks if own.claim.last.leader_id.term == term => ForkVerdict::Forked,
+        // The follower may have missed that these entries were committed. That is harmless only
+        // among voters that have forgotten nothing.
+        EntryMatch::Lacks | EntryMatch::Unknown => match resets {
+            VoterResets::None => ForkVerdict::Follow,
+            VoterResets::Pending => ForkVerdict::Wait,
+            VoterResets::Found => ForkVerdict::Forked,
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::EntryProof::{Missing, Purged};
+    use super::ForkVerdict::{Follow, Forked, Wait};
+    use super::*;
+
+    const fn held(term: u64, hash: u64) -> EntryProof {
+        let hash = Some(hash);
+        EntryProof::Held { term, hash }
+    }
+
+    /// The verdicts without a reset, with a pending voter, and with a reset. The follower has a
+    /// committed entry of term 3, and a last one of term 4.
+    fn verdicts(term: u64, committed: EntryProof, last: EntryProof) -> [ForkVerdict; 3] {
+        let claim = HistoryClaim {
+            committed: Some(LogId::new_term_index(3, 10)),
+            last: LogId::new_term_index(4, 12),
+        };
+        let proof = |committed, last| HistoryProof {
+            claim,
+            committed: Some(committed),
+            last,
+        };
+        let (own, leader) = (proof(held(3, 1), held(4, 2)), proof(committed, last));
+        [VoterResets::None, VoterResets::Pending, VoterResets::Found]
+            .map(|resets| judge(&own, (term, &leader), resets))
+    }
+
+    #[test]
+    fn a_leader_with_all_entries_is_followed() {
+        assert_eq!(verdicts(5, held(3, 1), held(4, 2)), [Follow; 3]);
+        assert_eq!(verdicts(5, Purged { term: 4 }, held(4, 2)), [Follow; 3]);
+    }
+
+    #[test]
+    fn a_leader_without_a_committed_entry_is_never_followed() {
+        for committed in [Missing, held(5, 1), held(3, 9), Purged { term: 2 }] {
+            assert_eq!(
+                verdicts(5, committed, Missing),
+                [Forked; 3],
+                "{committed:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn two_leaders_of_one_term_are_a_fork() {
+        assert_eq!(verdicts(4, held(3, 1), Missing), [Forked; 3]);
+        assert_eq!(verdicts(5, held(3, 1), held(4, 9)), [Forked; 3]);
+    }
+
+    #[test]
+    fn entries_are_given_up_only_if_no_voter_was_reset() {
+        let purged = Purged { term: 5 };
+        assert_eq!(verdicts(5, held(3, 1), held(5, 2)), [Follow, Wait, Forked]);
+        assert_eq!(verdicts(5, purged, purged), [Follow, Wait, Forked]);
+    }
+}

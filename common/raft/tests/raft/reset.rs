@@ -1,0 +1,128 @@
+//! A node whose directory is reset to an older copy loses no acknowledged entry unnoticed.
+
+use std::fs;
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_proto::replicas::TroubleKind;
+use eggs_raft::{Node, is_reset};
+
+use crate::common::{Cluster, copy, counter, eventually, within};
+
+const NEWER: u32 = 0;
+const RESET: u32 = 1;
+const STALE: u32 = 2;
+/// Each node prefers one group. So the terms of the two histories relate in different ways.
+const GROUPS: u16 = 3;
+
+fn node(cluster: &Cluster, index: u32) -> Arc<Node> {
+    Arc::clone(cluster.nodes[index as usize].as_ref().expect("it runs"))
+}
+
+/// Adds to a counter in each group, and waits until all running nodes have applied that.
+async fn add_everywhere(cluster: &Cluster, name: &str, times: u64) {
+    for group in 0..GROUPS {
+        let mut sum = 0;
+        for _ in 0..times {
+            sum = cluster.add(group, name).await;
+        }
+        for index in (0..3).filter(|index| cluster.nodes[*index as usize].is_some()) {
+            let has_all = async || (local(cluster, index, group, name) == sum).then_some(());
+            eventually("replica that has everything", has_all).await;
+        }
+    }
+}
+
+fn local(cluster: &Cluster, index: u32, group: u16, name: &str) -> u64 {
+    let group = cluster.group(index, group);
+    group.read_local(|store| counter(store, name.as_bytes()).unwrap())
+}
+
+async fn take_snapshot(cluster: &mut Cluster) {
+    cluster.crash(RESET).await;
+    copy(&cluster.path(RESET), &cluster.dir.path().join("snapshot"));
+    cluster.start_node(RESET).await;
+}
+
+/// Leaves the reset node and the stale one running.
+async fn reset_without_the_newer_node(cluster: &mut Cluster) {
+    cluster.crash(NEWER).await;
+    cluster.destroy(RESET).await;
+    fs::rename(cluster.dir.path().join("snapshot"), cluster.path(RESET)).unwrap();
+    cluster.start_node(RESET).await;
+    cluster.start_node(STALE).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stale_peer_stops_a_node_that_it_has_seen_further() {
+    let mut cluster = Cluster::start(3, GROUPS).await;
+    add_everywhere(&cluster, "early", 1).await;
+    take_snapshot(&mut cluster).await;
+    // With only two nodes, the stale one hears from the other for each entry that it leads.
+    cluster.crash(NEWER).await;
+    add_everywhere(&cluster, "seen", 1).await;
+    cluster.start_node(NEWER).await;
+    add_everywhere(&cluster, "seen", 5).await;
+    cluster.crash(STALE).await;
+    add_everywhere(&cluster, "late", 3).await;
+    reset_without_the_newer_node(&mut cluster).await;
+
+    let reset = node(&cluster, RESET);
+    let reason = tokio::time::timeout(Duration::from_secs(20), reset.fatal()).await;
+    assert!(is_reset(&reason.unwrap()));
+    // It runs on here, and must not vote.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(!(0..GROUPS).any(|group| cluster.group(STALE, group).is_leader()));
+    drop(reset);
+    cluster.crash(RESET).await;
+    cluster.start_node(NEWER).await;
+    for group in 0..GROUPS {
+        assert_eq!(cluster.add(group, "late").await, 4);
+    }
+    cluster.shutdown().await;
+}
+
+async fn wait_for_forks(cluster: &Cluster) {
+    eventually("fork of each group", async || {
+        let troubles = node(cluster, NEWER).report().troubles;
+        let forks = troubles.iter().filter(|t| t.kind == TroubleKind::Forked);
+        (forks.count() == usize::from(GROUPS)).then_some(())
+    })
+    .await;
+}
+
+/// The lost history and the new one have these numbers of entries.
+async fn keeps_the_newer_replica(lost: u64, new: u64) {
+    let mut cluster = Cluster::start(3, GROUPS).await;
+    add_everywhere(&cluster, "early", 1).await;
+    cluster.crash(STALE).await;
+    take_snapshot(&mut cluster).await;
+    add_everywhere(&cluster, "lost", lost).await;
+    node(&cluster, NEWER).shutdown().await; // its state shows below what it has kept
+    reset_without_the_newer_node(&mut cluster).await;
+    add_everywhere(&cluster, "new", new).await;
+
+    for start in 1..=2 {
+        cluster.start_node(NEWER).await;
+        wait_for_forks(&cluster).await;
+        for group in 0..GROUPS {
+            assert_eq!(cluster.add(group, "new").await, new + start);
+            assert_eq!(local(&cluster, NEWER, group, "lost"), lost);
+            assert_eq!(local(&cluster, NEWER, group, "new"), 0);
+            let forked = cluster.group(NEWER, group);
+            assert!(forked.ready_to_read(within(100)).await.is_err());
+        }
+        cluster.crash(NEWER).await;
+    }
+    cluster.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_with_a_longer_lost_history_keeps_it() {
+    keeps_the_newer_replica(30, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_with_a_shorter_lost_history_keeps_it() {
+    keeps_the_newer_replica(2, 30).await;
+}

@@ -1,0 +1,238 @@
+//! Counts what a server serves, and for which clients. The dashboard shows the sums.
+//!
+//! **Invariant:** counting a request takes no lock.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use eggs_proto::MessageKind;
+use eggs_proto::activity::{
+    ActivityReport, ClientName, LATENCY_BUCKETS, REPORTED_CLIENTS_MAX, Traffic, latency_bucket,
+    to_label,
+};
+use parking_lot::Mutex;
+
+use crate::Peer;
+
+/// Most clients that are counted one by one. Further ones count only in the sum.
+const CLIENTS_MAX: usize = 65_536;
+
+/// The counters of one server. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct ActivityMeter(Arc<ServerCounters>);
+
+/// The kinds of metadata requests that have latencies of their own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MetadataOperation {
+    /// It reads.
+    Query,
+    /// It goes through the log.
+    Change,
+}
+
+#[derive(Debug, Default)]
+struct ServerCounters {
+    traffic: TrafficCounters,
+    queries: LatencyCounters,
+    changes: LatencyCounters,
+    /// Each connection holds a reference to the counters of its client.
+    clients: Mutex<BTreeMap<ClientName, Arc<TrafficCounters>>>,
+}
+
+/// Counts the requests of one connection.
+pub(super) struct ConnectionMeter {
+    server: ActivityMeter,
+    /// `None` if the peer is a server.
+    client: Option<Arc<TrafficCounters>>,
+}
+
+/// The payloads of a request and of its reply.
+#[derive(Clone, Copy)]
+pub(super) struct PayloadBytes {
+    pub received: usize,
+    pub sent: usize,
+}
+
+impl ActivityMeter {
+    /// Counts a metadata request of a client.
+    pub fn record_latency(&self, operation: MetadataOperation, took: Duration) {
+        let counters = match operation {
+            MetadataOperation::Query => &self.0.queries,
+            MetadataOperation::Change => &self.0.changes,
+        };
+        let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
+        counters.0[latency_bucket(micros)].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns what was counted in the `elapsed` time since the last call, and resets the counters.
+    /// A client that has disconnected is in one more report.
+    pub fn take_report(&self, elapsed: Duration) -> ActivityReport {
+        let mut clients = Vec::new();
+        self.0.clients.lock().retain(|name, counters| {
+            let is_connected = Arc::strong_count(counters) > 1;
+            clients.push((name.clone(), counters.take()));
+            is_connected
+        });
+        let clients_total = clients.len() as u64;
+        clients.sort_by_key(|(_, traffic)| std::cmp::Reverse(traffic.weight()));
+        clients.truncate(REPORTED_CLIENTS_MAX);
+        ActivityReport {
+            elapsed_ms: u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX),
+            traffic: self.0.traffic.take(),
+            queries: self.0.queries.take(),
+            changes: self.0.changes.take(),
+            clients,
+            clients_total,
+        }
+    }
+
+    pub(super) fn connect(&self, peer: &Peer) -> ConnectionMeter {
+        let client = peer.is_client.then(|| {
+            self.counters_of(ClientName {
+                address: peer.address.ip().to_canonical().to_string(),
+                program: to_label(&peer.program),
+                identity: peer.identity.as_ref().map(|known| to_label(&known.name)),
+            })
+        });
+        let server = self.clone();
+        ConnectionMeter { server, client }
+    }
+
+    fn counters_of(&self, name: ClientName) -> Arc<TrafficCounters> {
+        let mut clients = self.0.clients.lock();
+        if clients.len() >= CLIENTS_MAX && !clients.contains_key(&name) {
+            return Arc::default();
+        }
+        clients.entry(name).or_default().clone()
+    }
+}
+
+impl ConnectionMeter {
+    /// Counts an answered request. Of other servers, only reads and writes of blocks count.
+    pub(super) fn count(&self, kind: MessageKind, payload: PayloadBytes) {
+        let moves_block = kind == MessageKind::Block && payload.received + payload.sent > 0;
+        let payload = moves_block.then_some(payload);
+        if moves_block || self.client.is_some() {
+            self.server.0.traffic.count(payload);
+        }
+        if let Some(client) = &self.client {
+            client.count(payload);
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+struct TrafficCounters {
+    read_bytes: AtomicU64,
+    written_bytes: AtomicU64,
+    reads: AtomicU64,
+    writes: AtomicU64,
+    others: AtomicU64,
+}
+
+impl TrafficCounters {
+    fn count(&self, block: Option<PayloadBytes>) {
+        let add = |counter: &AtomicU64, count: usize| {
+            counter.fetch_add(count as u64, Ordering::Relaxed);
+        };
+        match block {
+            None => add(&self.others, 1),
+            Some(PayloadBytes { received: 0, sent }) => {
+                add(&self.reads, 1);
+                add(&self.read_bytes, sent);
+            }
+            Some(PayloadBytes { received, .. }) => {
+                add(&self.writes, 1);
+                add(&self.written_bytes, received);
+            }
+        }
+    }
+
+    fn take(&self) -> Traffic {
+        Traffic {
+            read_bytes: take(&self.read_bytes),
+            written_bytes: take(&self.written_bytes),
+            reads: take(&self.reads),
+            writes: take(&self.writes),
+            others: take(&self.others),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct LatencyCounters([AtomicU64; LATENCY_BUCKETS]);
+
+impl Default for LatencyCounters {
+    fn default() -> Self {
+        Self(std::array::from_fn(|_| AtomicU64::new(0)))
+    }
+}
+
+impl LatencyCounters {
+    fn take(&self) -> Vec<u64> {
+        let mut counts: Vec<u64> = self.0.iter().map(take).collect();
+        let last = counts.iter().rposition(|count| *count > 0);
+        counts.truncate(last.map_or(0, |last| last + 1));
+        counts
+    }
+}
+
+fn take(counter: &AtomicU64) -> u64 {
+    counter.swap(0, Ordering::Relaxed)
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::activity::is_client_program;
+    use eggs_proto::hello::PeerRole;
+
+    use super::*;
+
+    fn peer(role: PeerRole, program: &str) -> Peer {
+        Peer {
+            role,
+            identity: None,
+            address: "10.0.0.9:4000".parse().unwrap(),
+            program: program.to_owned(),
+            is_client: is_client_program(role, program),
+            log: Arc::default(),
+        }
+    }
+
+    #[test]
+    fn a_client_is_reported_until_it_disconnects_and_a_collector_is_no_client() {
+        let meter = ActivityMeter::default();
+        let report = || meter.take_report(Duration::from_secs(10));
+        let payload = |received, sent| PayloadBytes { received, sent };
+        let mount = meter.connect(&peer(PeerRole::Server, "eggsfuse"));
+        let collector = meter.connect(&peer(PeerRole::Server, "gc0"));
+        mount.count(MessageKind::Block, payload(4096, 0));
+        mount.count(MessageKind::Shard, payload(0, 0));
+        collector.count(MessageKind::Block, payload(0, 8192));
+        collector.count(MessageKind::Raft, payload(500, 0));
+        let of_mount = Traffic {
+            written_bytes: 4096,
+            writes: 1,
+            others: 1,
+            ..Traffic::default()
+        };
+        let all = Traffic {
+            read_bytes: 8192,
+            reads: 1,
+            ..of_mount
+        };
+        let first = report();
+        assert_eq!((first.traffic, first.clients_total), (all, 1));
+        assert_eq!(first.clients[0].1, of_mount);
+        assert_eq!(report().clients[0].1, Traffic::default());
+        drop(mount);
+        assert_eq!([report().clients_total, report().clients_total], [1, 0]);
+    }
+
+    #[test]
+    fn a_client_cannot_hide_behind_the_name_of_a_server() {
+        assert!(peer(PeerRole::Client, "gc0").is_client);
+    }
+}

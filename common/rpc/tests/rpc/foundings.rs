@@ -1,0 +1,76 @@
+//! Servers talk only within one founding of the cluster.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use eggs_proto::MessageKind;
+use eggs_proto::founding::{Founding, FoundingPart, FoundingRule};
+use eggs_rpc::{Client, ClientLimits, Credentials, FoundingGate, Server, ServerLimits};
+use tokio_util::sync::CancellationToken;
+
+use crate::common::{LOCAL, LONG, RequestMode, Scripted, cluster};
+
+const BOUND: FoundingRule = FoundingRule::Bound { invited: None };
+
+fn serve(gate: &FoundingGate) -> SocketAddr {
+    let credentials = Credentials::server(cluster()).behind(gate);
+    let handler = Arc::new(Scripted::new(RequestMode::Spawned));
+    let server = Server::bind(LOCAL, credentials, ServerLimits::default(), handler).unwrap();
+    let address = server.local_addr();
+    tokio::spawn(server.run(CancellationToken::new()));
+    address
+}
+
+fn client(credentials: Credentials) -> Client {
+    Client::new(credentials, "test", ClientLimits::default())
+}
+
+fn server_client(gate: &FoundingGate) -> Client {
+    client(Credentials::server(cluster()).behind(gate))
+}
+
+async fn is_served(client: &Client, address: SocketAddr) -> bool {
+    let body = Bytes::from_static(b"echo");
+    let call = client.call(address, MessageKind::Block, LONG, body, Bytes::new());
+    call.await.is_ok()
+}
+
+#[tokio::test]
+async fn a_block_server_refuses_the_old_founding_on_open_connections_and_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let write = |path: &std::path::Path, bytes: &[u8]| std::fs::write(path, bytes);
+    let start = || FoundingGate::in_directory(dir.path(), FoundingRule::Follows, write).unwrap();
+    let (address, recovered) = (serve(&start()), Founding::default().after_recovery(1));
+    let old = server_client(&FoundingGate::in_memory(Founding::default(), BOUND));
+    let user = client(Credentials::client(cluster().derive_client()));
+    assert!(is_served(&old, address).await && is_served(&user, address).await);
+    let new = server_client(&FoundingGate::in_memory(recovered, BOUND));
+    assert!(is_served(&new, address).await);
+    assert!(!is_served(&old, address).await, "the open connection");
+    assert!(!is_served(&old, address).await, "a new connection");
+    assert!(is_served(&user, address).await, "clients notice nothing");
+
+    let (address, lost) = (
+        serve(&start()),
+        FoundingGate::in_memory(Founding::default(), BOUND),
+    );
+    assert!(!is_served(&server_client(&lost), address).await);
+    assert_eq!(lost.superseded().await, recovered);
+    assert!(!is_served(&server_client(&lost), address).await);
+}
+
+#[tokio::test]
+async fn only_a_server_supersedes_a_server_which_then_serves_no_client() {
+    let lost = FoundingGate::in_memory(Founding::default(), BOUND);
+    let newer = FoundingGate::in_memory(Founding::default().after_recovery(1), BOUND);
+    let (address, credentials) = (serve(&lost), Credentials::client(cluster().derive_client()));
+    let hostile = client(credentials.behind(&newer));
+    assert!(is_served(&hostile, address).await);
+    assert_eq!(lost.record().part, FoundingPart::Member);
+    assert!(!is_served(&server_client(&newer), address).await);
+    assert_eq!(lost.record().part, FoundingPart::Superseded);
+    for _ in 0..2 {
+        assert!(!is_served(&hostile, address).await);
+    }
+}

@@ -1,0 +1,82 @@
+//! Keeps the registry's count of damaged files current (ADR 74).
+//!
+//! The count derives from the metadata and the cluster map. The collector remembers nothing, so
+//! another one can take over its shards at any time. An operator cannot pause this work.
+
+use std::time::Duration;
+
+use eggs_client::{Client, DamageCensus};
+use eggs_proto::{BlockServiceId, ServiceState, ShardId};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep};
+
+use crate::Args;
+use crate::planning::is_shard_of;
+
+/// Timeout of a request. A shard that does not answer keeps its last count.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Pause between two rounds while files are damaged, so that the alarm ends soon after its cause.
+const ALARM_PAUSE: Duration = Duration::from_secs(2);
+/// How often the collector looks for changes in its cached cluster map.
+const POLL: Duration = Duration::from_millis(500);
+/// The pause grows with the examined files, so that counting takes little from repair.
+const REST_PER_FILE: Duration = Duration::from_millis(2);
+const REST_MAX: Duration = Duration::from_secs(60);
+
+/// Ends the pauses of loops when other loops have news for them.
+#[derive(Default)]
+pub(crate) struct Wakeups {
+    /// Blocks were found damaged.
+    pub census: Notify,
+    /// The damaged files or the disks have changed, so waiting repairs may succeed now.
+    pub repair: Notify,
+}
+
+pub(crate) async fn census_loop(client: &Client, args: &Args, wakeups: &Wakeups) {
+    let client = client.with_timeout(TIMEOUT);
+    let interval = Duration::from_millis(args.heal_interval_ms);
+    let mut before = None;
+    loop {
+        let (map, states) = (client.map(), disk_states(&client));
+        let mine = ShardId::all().filter(|shard| is_shard_of(&map, args.node(), *shard));
+        let census = client.report_damage(&mine.collect::<Vec<_>>()).await;
+        let census = census.unwrap_or_else(|error| DamageCensus {
+            failure: Some(error),
+            ..DamageCensus::default()
+        });
+        if let Some(error) = &census.failure {
+            tracing::debug!(%error, "not all damaged files were counted; trying again");
+        }
+        let mut counts = census.shards.iter().map(|(_, damage)| damage);
+        let is_alarmed = counts.any(|damage| damage.unreadable > 0 || damage.endangered > 0);
+        let pause = if is_alarmed || census.failure.is_some() {
+            interval.min(ALARM_PAUSE)
+        } else {
+            interval
+        };
+        let until = Instant::now() + pause;
+        let examined = u32::try_from(census.examined).unwrap_or(u32::MAX);
+        let now = Some((census.shards, states.clone()));
+        if is_alarmed && now != before {
+            wakeups.repair.notify_one();
+        }
+        before = now;
+        sleep(REST_PER_FILE.saturating_mul(examined).min(REST_MAX)).await;
+        while Instant::now() < until && disk_states(&client) == states {
+            let poll = POLL.min(until - Instant::now());
+            let woken = tokio::time::timeout(poll, wakeups.census.notified());
+            if woken.await.is_ok() {
+                break;
+            }
+        }
+    }
+}
+
+/// The disks that are not active.
+fn disk_states(client: &Client) -> Vec<(BlockServiceId, ServiceState)> {
+    let map = client.map();
+    let states = map.services.iter().map(|info| (info.service, info.state));
+    states
+        .filter(|(_, state)| *state != ServiceState::Active)
+        .collect()
+}

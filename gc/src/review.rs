@@ -1,0 +1,229 @@
+//! Reviews the extents on disks that changed their failure domain, or came back in an older state.
+//!
+//! The registry lists these disks, each with the shards that are left. The review reads only the
+//! files on the disk, and no content unless it has to heal a block.
+//!
+//! **Invariant:** a shard counts as reviewed only after a look at each of its files found nothing
+//! to do. A repair alone does not count.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use eggs_client::{Client, ClientError};
+use eggs_proto::location::{DiskReview, ReviewProgress};
+use eggs_proto::registry::RegistryRequest;
+use eggs_proto::shard::ShardQuery;
+use eggs_proto::{
+    BlockServiceId, BlockState, Epoch, Extent, ExtentBlock, ExtentBody, InodeId, ShardId,
+};
+use futures::{StreamExt as _, stream};
+
+use crate::Args;
+use crate::control::WorkControl;
+use crate::heal::{HealStats, heal_blocks};
+use crate::healer::{BlockCondition, RemoteHealCluster, ScrubCluster, extents, files};
+use crate::metrics::GcMetrics;
+use crate::planning::{blocks_of, crowded_block};
+use crate::reported::heal_damaged;
+
+/// Time between questions to the registry. It exceeds the age of a shard's map, so after one such
+/// pause no shard places blocks by the old failure domains.
+const PAUSE: Duration = Duration::from_secs(3);
+/// Files per query.
+const PAGE: u32 = 256;
+/// Files that are reviewed at the same time.
+const FILES_PARALLEL: usize = 8;
+/// Shards whose end is reported together.
+const SHARDS_PER_REPORT: usize = 32;
+/// Most unfinished files in memory for one disk. Beyond it, the next round reads the list again.
+const UNFINISHED_MAX: usize = 1 << 12;
+
+/// The files that need another look, of the shards whose list was read to its end.
+pub(crate) type UnfinishedFiles = BTreeMap<ShardId, Vec<InodeId>>;
+
+pub(crate) async fn review_loop(
+    client: &Client,
+    args: &Args,
+    work: &WorkControl,
+    metrics: &GcMetrics,
+) {
+    let healer = RemoteHealCluster::new(client, args.node(), work);
+    let mut known = BTreeMap::new();
+    loop {
+        if let Err(error) = round(client, &healer, &mut known, metrics).await {
+            tracing::debug!(%error, "a review of disks was incomplete; trying again");
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+async fn round(
+    client: &Client,
+    healer: &impl ScrubCluster,
+    known: &mut BTreeMap<(BlockServiceId, Epoch), UnfinishedFiles>,
+    metrics: &GcMetrics,
+) -> Result<(), ClientError> {
+    let reviews: Vec<DiskReview> = client.registry(RegistryRequest::Reviews).await?;
+    let key = |review: &DiskReview| (review.service, review.began);
+    known.retain(|old, _| reviews.iter().any(|review| key(review) == *old));
+    if !reviews.is_empty() {
+        healer.current_map().await?;
+    }
+    for review in &reviews {
+        let (service, began) = key(review);
+        let Some(unfinished) = known.get_mut(&(service, began)) else {
+            let (is_moved, is_behind) = (review.is_moved, review.is_behind);
+            tracing::info!(%service, is_moved, is_behind, "reviewing the extents on a disk");
+            known.insert((service, began), UnfinishedFiles::new());
+            continue;
+        };
+        let mut mine = review.shards_left.clone();
+        mine.retain(|shard| healer.is_mine(*shard));
+        for some in mine.chunks(SHARDS_PER_REPORT) {
+            let (mut shards, mut stats) = (Vec::new(), HealStats::default());
+            for shard in some {
+                match review_shard(healer, review, *shard, unfinished, &mut stats).await {
+                    Ok(is_done) => shards.extend(is_done.then_some(*shard)),
+                    Err(error) => stats.fail(error),
+                }
+            }
+            metrics.count_healed(&stats);
+            if stats.blocks > 0 {
+                let (blocks, bytes) = (stats.blocks, stats.bytes);
+                tracing::info!(%service, blocks, bytes, "healed blocks of a disk under review");
+            }
+            if !shards.is_empty() {
+                let progress = ReviewProgress {
+                    service,
+                    began,
+                    shards,
+                };
+                client
+                    .registry::<()>(RegistryRequest::Reviewed { progress })
+                    .await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Heals what the review finds in a shard. Returns true if nothing is left to do there.
+pub(crate) async fn review_shard(
+    healer: &impl ScrubCluster,
+    review: &DiskReview,
+    shard: ShardId,
+    unfinished: &mut UnfinishedFiles,
+    stats: &mut HealStats,
+) -> Result<bool, ClientError> {
+    let known = unfinished.remove(&shard);
+    let room = UNFINISHED_MAX.saturating_sub(unfinished.values().map(Vec::len).sum());
+    let mut left = Vec::new();
+    if let Some(known) = known {
+        left = review_files(healer, review, known, stats).await;
+    } else {
+        let mut after = None;
+        loop {
+            let query = ShardQuery::FilesOnService {
+                service: review.service,
+                after,
+                limit: PAGE,
+            };
+            let (page, more) = files(healer, shard, query).await?;
+            after = page.last().copied().filter(|_| more);
+            left.extend(review_files(healer, review, page, stats).await);
+            left.truncate(room + 1);
+            if after.is_none() {
+                break;
+            }
+        }
+    }
+    let is_done = left.is_empty();
+    if !is_done && left.len() <= room {
+        unfinished.insert(shard, left);
+    }
+    Ok(is_done)
+}
+
+/// Returns the files that need another look.
+async fn review_files(
+    healer: &impl ScrubCluster,
+    review: &DiskReview,
+    files: Vec<InodeId>,
+    stats: &mut HealStats,
+) -> Vec<InodeId> {
+    let reviewed = stream::iter(files).map(|file| async move {
+        let mut stats = HealStats::default();
+        let mut found = review_file(healer, review, file, &mut stats).await;
+        if stats.blocks > 0 {
+            found = review_file(healer, review, file, &mut stats).await;
+        }
+        (file, found, stats)
+    });
+    let mut reviewed = reviewed.buffer_unordered(FILES_PARALLEL);
+    let mut left = Vec::new();
+    while let Some((file, found, healed)) = reviewed.next().await {
+        *stats += healed;
+        if !found.map_err(|error| stats.fail(error)).unwrap_or(false) {
+            left.push(file);
+        }
+    }
+    left
+}
+
+/// Returns true if the file was in order. A file that is still being written cannot be healed yet.
+async fn review_file(
+    healer: &impl ScrubCluster,
+    review: &DiskReview,
+    file: InodeId,
+    stats: &mut HealStats,
+) -> Result<bool, ClientError> {
+    let (mut next, mut is_in_order) = (Some(0), true);
+    while let Some(offset) = next {
+        let (page, more) = extents(healer, file, offset).await?;
+        next = page.last().map(Extent::end).filter(|_| more);
+        if review.is_behind {
+            is_in_order &= heal_absent(healer, review.service, file, &page, stats).await;
+        }
+        for extent in page.iter().filter(|_| review.is_moved) {
+            if let Some(index) = crowded_block(&healer.map(), extent, review.service) {
+                is_in_order = false;
+                heal_blocks(healer, file, extent, &[index], stats).await;
+            }
+        }
+    }
+    Ok(is_in_order)
+}
+
+/// Heals the blocks of some extents that a disk lacks. Returns true if it has all.
+async fn heal_absent(
+    healer: &impl ScrubCluster,
+    service: BlockServiceId,
+    file: InodeId,
+    page: &[Extent],
+    stats: &mut HealStats,
+) -> bool {
+    let is_there =
+        |block: &ExtentBlock| block.service == service && block.state == BlockState::Stored;
+    let expected = page.iter().filter_map(|extent| {
+        let ExtentBody::Blocks { layout, .. } = &extent.body else {
+            return None;
+        };
+        let block = blocks_of(extent).iter().find(|block| is_there(block))?;
+        Some((extent.offset, block, layout.block_bytes()))
+    });
+    let expected: Vec<_> = expected.collect();
+    if expected.is_empty() {
+        return true;
+    }
+    let ids = expected.iter().map(|(_, block, _)| block.block).collect();
+    let positions = healer.locate(service, ids).await;
+    let mut has_all = positions.len() == expected.len();
+    for ((offset, block, bytes), position) in expected.into_iter().zip(positions) {
+        // Some file systems tell no positions, so only a check proves the absence.
+        if position == 0 && healer.check(block, bytes).await != BlockCondition::Intact {
+            has_all = false;
+            *stats += heal_damaged(healer, file, offset, is_there).await.healed;
+        }
+    }
+    has_all
+}

@@ -1,0 +1,113 @@
+//! Tests of the review of disks on a cluster in memory.
+
+use std::collections::BTreeSet;
+
+use eggs_proto::location::DiskReview;
+use eggs_proto::{BlockServiceId, Epoch, InodeId, ServiceState, ShardId};
+
+use crate::heal::HealStats;
+use crate::review::{UnfinishedFiles, review_shard};
+use crate::testing::{ROOT, TestCluster};
+
+/// Reviews the shard of the root. Returns whether it is done, and the number of healed blocks.
+fn review(
+    cluster: &TestCluster,
+    service: BlockServiceId,
+    unfinished: &mut UnfinishedFiles,
+) -> (bool, u64) {
+    let review = DiskReview {
+        service,
+        began: Epoch(1),
+        is_moved: true,
+        is_behind: true,
+        shards_left: Vec::new(),
+    };
+    let mut stats = HealStats::default();
+    let work = review_shard(cluster, &review, ShardId(0), unfinished, &mut stats);
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let is_done = runtime.enable_time().build().unwrap().block_on(work);
+    (is_done.unwrap(), stats.blocks)
+}
+
+/// Moves the disk of a file's first block into the failure domain of its second. Returns the disk.
+fn crowd(cluster: &TestCluster, file: InodeId) -> BlockServiceId {
+    let blocks = cluster.blocks(file);
+    let mut map = cluster.map.borrow_mut();
+    let domain = map.service(blocks[1].service).unwrap().domain;
+    let mut disks = map.services.iter_mut();
+    let moved = disks
+        .find(|info| info.service == blocks[0].service)
+        .unwrap();
+    moved.domain = domain;
+    moved.service
+}
+
+fn is_spread(cluster: &TestCluster, file: InodeId) -> bool {
+    let blocks = cluster.blocks(file);
+    let map = cluster.map.borrow();
+    let domains = blocks
+        .iter()
+        .map(|block| map.service(block.service).unwrap().domain);
+    domains.collect::<BTreeSet<_>>().len() == blocks.len()
+}
+
+#[test]
+fn review_moves_only_the_blocks_that_share_a_failure_domain() {
+    let cluster = TestCluster::new();
+    let files: Vec<_> = (0..30)
+        .map(|n| cluster.write(ROOT, &format!("f{n}")))
+        .collect();
+    let moved = crowd(&cluster, files[0]);
+    let crowded = || {
+        files
+            .iter()
+            .filter(|file| !is_spread(&cluster, **file))
+            .count() as u64
+    };
+    let before = crowded();
+    assert_eq!(
+        review(&cluster, moved, &mut UnfinishedFiles::new()),
+        (true, before)
+    );
+    assert_eq!((crowded(), cluster.violations()), (0, 0));
+    assert_eq!(cluster.checked.borrow().len(), 0, "no content is read");
+}
+
+#[test]
+fn review_ends_only_when_a_crowded_extent_has_found_room() {
+    let cluster = TestCluster::new();
+    let file = cluster.write(ROOT, "f");
+    let moved = crowd(&cluster, file);
+    let set_all = |state| (1..=8).for_each(|disk| cluster.set_state(BlockServiceId(disk), state));
+    let mut unfinished = UnfinishedFiles::new();
+    set_all(ServiceState::NoWrite);
+    assert_eq!(review(&cluster, moved, &mut unfinished), (false, 0));
+    set_all(ServiceState::Active);
+    assert_eq!(review(&cluster, moved, &mut unfinished), (true, 1));
+    assert!(is_spread(&cluster, file));
+}
+
+#[test]
+fn review_waits_for_a_crowded_file_that_is_being_written() {
+    let cluster = TestCluster::new();
+    let (file, _) = cluster.store(ROOT);
+    let moved = crowd(&cluster, file);
+    assert_eq!(
+        review(&cluster, moved, &mut UnfinishedFiles::new()),
+        (false, 0)
+    );
+}
+
+#[test]
+fn review_rebuilds_absent_blocks_and_waits_for_a_silent_disk() {
+    let cluster = TestCluster::new();
+    let file = cluster.write(ROOT, "f");
+    let block = cluster.blocks(file)[0];
+    cluster.rotten.borrow_mut().insert(block.block);
+    cluster.down.borrow_mut().insert(block.service);
+    let mut unfinished = UnfinishedFiles::new();
+    assert_eq!(review(&cluster, block.service, &mut unfinished), (false, 0));
+    cluster.down.borrow_mut().clear();
+    assert_eq!(review(&cluster, block.service, &mut unfinished), (true, 1));
+    assert_ne!(cluster.blocks(file)[0].block, block.block);
+}

@@ -1,0 +1,87 @@
+//! Decides which names end if an inode has too many, or if directories form a loop.
+//!
+//! Both happen after a recovery, whose shards stem from different moments. A rename has then taken
+//! effect on one shard and not on the other. Any one of the names is right, as of some moment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eggs_proto::audit::{Claim, ForeignName, NameEnd, OwnerKey, RepairStep, ShardRepair};
+use eggs_proto::{InodeId, Time};
+
+/// The repair that ends a name.
+pub(crate) fn end_name(claim: &Claim, end: NameEnd) -> RepairStep {
+    RepairStep::Shard(ShardRepair::EndName {
+        owner: claim.owner.clone(),
+        inode: claim.inode,
+        end,
+    })
+}
+
+/// The repair that keeps one name, with the hard links beside it. A name is better than a snapshot.
+/// Then one that `is_expected` by the inode's own shard is better, and then the newer one.
+pub(crate) fn keep_best(
+    owned: &[&Claim],
+    is_expected: impl Fn(InodeId) -> bool,
+) -> Vec<RepairStep> {
+    let rank = |claim: &&&Claim| {
+        let is_expected = is_expected(claim.owner.dir());
+        (claim.is_current(), is_expected, created(claim))
+    };
+    let Some(best) = owned.iter().max_by_key(rank) else {
+        return Vec::new();
+    };
+    let is_link = |claim: &Claim| {
+        !claim.inode.is_directory() && claim.is_current() && claim.owner.dir() == best.owner.dir()
+    };
+    let others = owned.iter().filter(|c| *c != best && !is_link(c));
+    others.map(|c| end_name(c, NameEnd::Moved)).collect()
+}
+
+/// The repair of a cross-linked file whose shard knows `known` references. A name on another shard
+/// without a reference cannot hold the file beside others, so it ends.
+pub(crate) fn match_references(file: InodeId, known: u32, owned: &[&Claim]) -> Vec<RepairStep> {
+    let foreign = owned.iter().filter_map(|claim| {
+        let (reference, is_current) = (claim.reference?, claim.is_current());
+        Some(ForeignName {
+            reference,
+            is_current,
+        })
+    });
+    let mut foreign: Vec<_> = foreign.collect();
+    foreign.sort_unstable();
+    foreign.dedup_by_key(|name| name.reference);
+    let mut bare = owned.to_vec();
+    bare.retain(|claim| claim.reference.is_none() && claim.owner.dir().shard() != file.shard());
+    let mut steps = match bare.len() == owned.len() {
+        true => keep_best(&bare, |_| true),
+        false => bare.iter().map(|c| end_name(c, NameEnd::Moved)).collect(),
+    };
+    steps.push(RepairStep::Shard(ShardRepair::References {
+        file,
+        known,
+        foreign,
+    }));
+    steps
+}
+
+pub(crate) const fn created(claim: &Claim) -> Time {
+    match &claim.owner {
+        OwnerKey::Current { created, .. } => *created,
+        OwnerKey::Snapshot { key, .. } => key.created,
+    }
+}
+
+/// Returns the newest name of each loop, given the one name of each directory.
+pub(crate) fn loops(names: &BTreeMap<InodeId, Claim>) -> Vec<&Claim> {
+    let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
+    for start in names.keys() {
+        let (mut path, mut dir) = (Vec::new(), *start);
+        while let Some(name) = names.get(&dir).filter(|_| seen.insert(dir)) {
+            path.push(name);
+            dir = name.owner.dir();
+        }
+        let ring = path.into_iter().skip_while(|name| name.inode != dir);
+        found.extend(ring.max_by_key(|name| created(name)));
+    }
+    found
+}

@@ -1,0 +1,101 @@
+//! Tells the registry about refused writes and changed policies, for its health report (ADR 74).
+
+use std::mem::discriminant;
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_cluster::ClusterClient;
+use eggs_proto::damage::{DataNews, RefusedWrite};
+use eggs_proto::shard::{AddExtent, ClearPolicy, CreateWithExtent, SetPolicy, ShardChange};
+use eggs_proto::{ClusterMap, ExtentLayout, InodeId, PolicyKind, Refusal};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+/// Pause after each round of reports. A full cluster refuses thousands of writes per second.
+const PAUSE: Duration = Duration::from_secs(1);
+/// Timeout of a report.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// What the registry has to learn about a change, depending on its result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum WatchedChange {
+    /// A writer asks for the disks of a new extent, and accepts any.
+    NewExtent(ExtentLayout),
+    /// A writer asks for other disks, because its writes have failed.
+    OtherDisks,
+    /// The extent or class policy of a directory below the root changes.
+    Policy,
+}
+
+impl WatchedChange {
+    pub fn of(change: &ShardChange) -> Option<Self> {
+        let policy = |dir: InodeId, kind| {
+            let places_blocks = matches!(kind, PolicyKind::Extent | PolicyKind::Class);
+            (dir != InodeId::ROOT && places_blocks).then_some(Self::Policy)
+        };
+        match change {
+            // A writer that has excluded disks asks again without exclusions.
+            ShardChange::AddExtent(AddExtent { extent, .. })
+            | ShardChange::CreateWithExtent(CreateWithExtent { extent, .. }) => {
+                let layout = extent.layout;
+                extent.exclude.is_empty().then_some(Self::NewExtent(layout))
+            }
+            ShardChange::ReplaceBlocks(_) => Some(Self::OtherDisks),
+            ShardChange::SetPolicy(SetPolicy { dir, policy: new }) => policy(*dir, new.kind()),
+            ShardChange::ClearPolicy(ClearPolicy { dir, kind }) => policy(*dir, *kind),
+            _other => None,
+        }
+    }
+
+    pub fn news(self, refusal: Option<&Refusal>, map: &ClusterMap) -> Option<DataNews> {
+        let lacks_space = matches!(refusal, Some(Refusal::NoSpace { .. }));
+        match self {
+            Self::NewExtent(layout) => lacks_space.then(|| {
+                let bytes = layout.block_bytes();
+                DataNews::Refused(RefusedWrite::of_extent(map, layout.scheme, bytes))
+            }),
+            Self::OtherDisks => lacks_space.then_some(DataNews::Refused(RefusedWrite::DisksFailed)),
+            Self::Policy => refusal.is_none().then_some(DataNews::OtherPolicy),
+        }
+    }
+}
+
+/// News that the registry has not accepted yet: the latest of each kind.
+#[derive(Clone, Debug, Default)]
+pub(super) struct DataReporter(Arc<(Mutex<Vec<DataNews>>, Notify)>);
+
+impl DataReporter {
+    pub fn note(&self, news: DataNews) {
+        let (untold, noted) = &*self.0;
+        let mut untold = untold.lock();
+        untold.retain(|known| discriminant(known) != discriminant(&news));
+        untold.push(news);
+        noted.notify_one();
+    }
+
+    /// Reports for ever.
+    pub async fn run(self, registry: ClusterClient) {
+        let (untold, noted) = &*self.0;
+        loop {
+            noted.notified().await;
+            let all = std::mem::take(&mut *untold.lock());
+            for news in all {
+                if let Err(error) = registry.note_data(news.clone(), TIMEOUT).await {
+                    tracing::debug!(%error, ?news, "the registry was not told; trying again");
+                    self.put_back(news);
+                }
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    fn put_back(&self, news: DataNews) {
+        let (untold, noted) = &*self.0;
+        let mut untold = untold.lock();
+        let mut kinds = untold.iter().map(discriminant);
+        if !kinds.any(|kind| kind == discriminant(&news)) {
+            untold.insert(0, news);
+        }
+        noted.notify_one();
+    }
+}

@@ -1,0 +1,24 @@
+//! Returns the directories of a linked file, or the place of a draft.
+
+use eggs_proto::shard::{FileOwners, FileStage, ShardReply};
+use eggs_proto::{InodeId, Refusal};
+
+use crate::records::FileLifecycle;
+use crate::result::OpReply;
+use crate::state::StateReader;
+
+pub(crate) fn answer(read: StateReader<'_>, id: InodeId) -> OpReply {
+    let file = read.file(id)?;
+    let stage = match file.lifecycle {
+        FileLifecycle::Transient(_) => {
+            FileStage::Draft(file.draft().ok_or(Refusal::NotFound)?.place.clone())
+        }
+        FileLifecycle::Linked { owners: 0, .. } => FileStage::Moved,
+        FileLifecycle::CrossLinked { names: 0, .. } => FileStage::Removed,
+        FileLifecycle::Linked { .. } if file.is_removed() => FileStage::Removed,
+        FileLifecycle::Linked { .. } | FileLifecycle::CrossLinked { .. } => FileStage::Named,
+    };
+    let local = file.holders.local.iter().map(|holder| holder.dir);
+    let dirs = local.chain(file.holders.watchers.iter().copied()).collect();
+    Ok(ShardReply::Owners(FileOwners { stage, dirs }))
+}

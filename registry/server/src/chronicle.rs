@@ -1,0 +1,92 @@
+//! The leader's background task for the dashboard: it proposes new events and the load of the
+//! cluster. It runs apart from the observer, so that it never delays a heartbeat.
+
+use std::time::{Duration, Instant};
+
+use eggs_machine::{Fault, StoreRead};
+use eggs_proto::activity::ActivityReport;
+use eggs_proto::registry::RegistryReply;
+use eggs_proto::{InvalidArgument, NodeId, Refusal};
+use eggs_registry_state::{
+    ClusterEvent, NewEvent, RegistryCommand, RegistryOutcome, detect_events, health, is_described,
+};
+
+use crate::queries;
+use crate::replica::Replica;
+
+/// Time between two looks at the cluster, in observations.
+const OBSERVATIONS_PER_LOOK: u32 = 2;
+/// Time between two proposals of the load.
+const ACTIVITY_EVERY: Duration = Duration::from_secs(5);
+/// A look reads the whole state. The pause after it is at least this many times as long.
+const PAUSE_PER_LOOK: u32 = 50;
+/// Longest pause between two looks.
+const PAUSE_MAX: Duration = Duration::from_secs(20);
+/// Timeout of a proposal. It is short, because an operator's command waits for it.
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Runs until dropped, which is safe at any moment. Each look makes up for proposals that failed.
+pub(crate) async fn run(replica: &Replica) {
+    let pause_min = replica.observe_every * OBSERVATIONS_PER_LOOK;
+    let (mut pause, mut summed) = (pause_min, Instant::now());
+    loop {
+        tokio::time::sleep(pause).await;
+        if !replica.group.is_leader() {
+            replica.activity.forget();
+            continue;
+        }
+        let began = Instant::now();
+        let events = replica.group.read_local(|store| new_events(replica, store));
+        pause = (began.elapsed() * PAUSE_PER_LOOK)
+            .min(PAUSE_MAX)
+            .max(pause_min);
+        match events {
+            Ok(events) if events.is_empty() => {}
+            Ok(events) => propose(replica, RegistryCommand::NoteEvents(events)).await,
+            Err(fault) => tracing::error!(%fault, "the registry's state cannot be read"),
+        }
+        if summed.elapsed() >= ACTIVITY_EVERY
+            && let Some(activity) = replica.activity.sum(Instant::now())
+        {
+            summed = Instant::now();
+            propose(replica, RegistryCommand::NoteActivity(activity)).await;
+        }
+    }
+}
+
+/// Keeps a report for the next sum.
+pub(crate) fn receive_report(
+    replica: &Replica,
+    node: NodeId,
+    report: ActivityReport,
+) -> RegistryOutcome {
+    if !report.is_within_limits() {
+        return Err(Refusal::Invalid(InvalidArgument::List).into());
+    }
+    let known = replica.group.read_local(|store| is_described(store, node));
+    if !known.map_err(|fault| queries::unreadable(&fault))? {
+        return Err(Refusal::NotFound.into());
+    }
+    replica.activity.put(node, report, Instant::now());
+    Ok(RegistryReply::Done)
+}
+
+/// Logs a command of an operator that has succeeded. If the leader fails just now, only the audit
+/// log has the command.
+pub(crate) async fn note_command(replica: &Replica, event: ClusterEvent) {
+    let conditions = Vec::new();
+    let events = vec![NewEvent { event, conditions }];
+    propose(replica, RegistryCommand::NoteEvents(events)).await;
+}
+
+fn new_events(replica: &Replica, store: &dyn StoreRead) -> Result<Vec<NewEvent>, Fault> {
+    let view = replica.view(store)?;
+    detect_events(store, &view, &health(&view).findings)
+}
+
+async fn propose(replica: &Replica, command: RegistryCommand) {
+    let deadline = Instant::now() + PROPOSE_TIMEOUT;
+    if let Err(error) = replica.propose(&command, None, deadline).await {
+        tracing::debug!(%error, "a note for the dashboard is not committed");
+    }
+}

@@ -1,0 +1,91 @@
+//! Answers questions about the clock, and remembers which processes report a wrong one.
+//!
+//! Each process reports to every replica once a second, so the reports need no replication.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use eggs_machine::LogClock;
+use eggs_proto::NodeId;
+use eggs_proto::clock::{ClockSample, ClockSkew};
+use eggs_proto::registry::RegistryReply;
+use eggs_registry_state::RegistryOutcome;
+use parking_lot::Mutex;
+
+use crate::queries::unreadable;
+use crate::replica::Replica;
+
+/// How long a report counts.
+const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+/// Most processes with a wrong clock that a replica remembers.
+const REPORTS_MAX: usize = 4096;
+
+/// The processes with a wrong clock, and when each has said so.
+#[derive(Debug, Default)]
+pub(crate) struct ClockReports(Mutex<BTreeMap<NodeId, (ClockSkew, Instant)>>);
+
+impl ClockReports {
+    fn note(&self, node: NodeId, skew: Option<ClockSkew>, now: Instant) {
+        let mut reports = self.0.lock();
+        reports.remove(&node);
+        if let Some(skew) = skew.filter(|_| reports.len() < REPORTS_MAX) {
+            reports.insert(node, (skew, now));
+        }
+    }
+
+    /// The processes that have recently reported a wrong clock.
+    pub(crate) fn skewed(&self, now: Instant) -> Vec<(NodeId, ClockSkew)> {
+        let mut reports = self.0.lock();
+        reports.retain(|_, (_, at)| now.saturating_duration_since(*at) < REPORT_LIFETIME);
+        reports
+            .iter()
+            .map(|(node, (skew, _))| (*node, *skew))
+            .collect()
+    }
+}
+
+/// Notes a report, and answers with the clock of this replica.
+pub(crate) fn answer(
+    replica: &Replica,
+    report: Option<(NodeId, Option<ClockSkew>)>,
+) -> RegistryOutcome {
+    let skewed = match report {
+        Some((node, skew)) => {
+            replica.clocks.note(node, skew, Instant::now());
+            Vec::new()
+        }
+        None => replica.clocks.skewed(Instant::now()),
+    };
+    let voters = replica.group.members().voters;
+    // A replica that joins does not know yet how many make a majority.
+    if !voters.contains(&replica.node) {
+        return Err(eggs_proto::CallError::Unavailable("not a voter".into()));
+    }
+    let logged = replica.group.read_local(LogClock::read);
+    let sample = ClockSample {
+        node: replica.node,
+        wall: eggs_rpc::clock::wall(),
+        recorded: logged.map_err(|fault| unreadable(&fault))?.now,
+        voters: u32::try_from(voters.len()).unwrap_or(u32::MAX),
+    };
+    Ok(RegistryReply::Clock { sample, skewed })
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::ProcessRole;
+
+    use super::*;
+
+    #[test]
+    fn a_report_ends_with_the_correction_or_with_the_process() {
+        let (reports, now) = (ClockReports::default(), Instant::now());
+        let [a, b] = [0, 1].map(|index| NodeId::new(ProcessRole::Gc, index));
+        let skew = ClockSkew { ahead_ms: -60_000 };
+        reports.note(a, Some(skew), now);
+        reports.note(b, Some(skew), now);
+        reports.note(a, None, now);
+        assert_eq!(reports.skewed(now), [(b, skew)]);
+        assert_eq!(reports.skewed(now + REPORT_LIFETIME), []);
+    }
+}

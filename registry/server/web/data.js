@@ -1,0 +1,66 @@
+// How safe the data are: damaged files, the last backup, the last scrub, and the background work.
+
+import { ask, session } from "./console.js";
+import { badge, byId, element, setText, setTiles } from "./dom.js";
+import { inspect } from "./inspect.js";
+import { table } from "./table.js";
+import { ago, counted, number } from "./words.js";
+import { refreshWork } from "./work.js";
+
+// To find paths, the shards may have to search.
+const PATHS_EVERY_MS = 15000;
+let pathsAt = -Infinity;
+let pathsOf = null;
+
+function damageTile({ unreadable_files: lost, endangered_files: weak, unreadable_old_versions: old, is_partial }) {
+  const [name, least] = ["Damaged files", is_partial ? "at least " : ""];
+  const versions = old > 0 && `${counted(old, "old version")} unreadable`;
+  if (lost > 0) return { name, value: `${least}${number(lost)} unreadable`, note: [weak > 0 && `${number(weak)} endangered`, versions].filter(Boolean).join(", "), tone: "bad" };
+  if (weak > 0) return { name, value: `${least}${number(weak)} endangered`, note: versions || "All files are readable", tone: "warn" };
+  return { name, value: "none known", note: versions || "As of the last reads and scrubs", tone: versions && "warn" };
+}
+
+export function safetyTiles(data) {
+  const { backup_age_ms: backup, scrub_age_ms: scrub } = data;
+  return {
+    damage: damageTile(data),
+    backup: { name: "Last backup", value: backup === null ? "never" : ago(backup), note: "Of the metadata", tone: data.is_backup_old && "warn" },
+    scrub: { name: "Last scrub", value: scrub === null ? "not yet" : ago(scrub), note: "Of all blocks" },
+  };
+}
+
+function pathButton(file) {
+  if (file.path === null) return file.shown;
+  const button = element("button", { type: "button", class: "plain" }, file.shown);
+  button.addEventListener("click", () => inspect(file.path, () => {}));
+  return button;
+}
+
+const showFiles = table(byId("damaged-files"), {
+  keyOf: (file) => file.key,
+  empty: "The collector has not named any file yet.",
+  columns: [["Path", "prose", pathButton], ["Version", "", (file) => badge("", file.name_kind)]],
+});
+
+async function refreshPaths(counts) {
+  if (counts === pathsOf && performance.now() - pathsAt < PATHS_EVERY_MS) return;
+  [pathsOf, pathsAt] = [counts, performance.now()];
+  try {
+    showFiles((await ask("damaged")).map((file, index) => ({ ...file, key: `${index} ${file.shown}` })));
+    setText(byId("damage-error"), "");
+  } catch (error) {
+    setText(byId("damage-error"), error.message);
+  }
+}
+
+// Paths and work come from the rest of the cluster, which may be slow. The page does not wait for them.
+export async function loadData({ data }) {
+  const counts = [data.unreadable_files, data.endangered_files, data.unreadable_old_versions];
+  const isDamaged = counts.some(Boolean);
+  if (session) refreshWork();
+  if (session && isDamaged) refreshPaths(counts.join());
+  return () => {
+    setTiles(byId("safety"), Object.values(safetyTiles(data)));
+    byId("damage").hidden = !isDamaged;
+  };
+}

@@ -1,0 +1,108 @@
+//! Checks for copies of processes and disks, and for disks that are missing, moved or behind.
+
+use eggs_proto::location::DiskReview;
+use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::{ProcessRole, SHARD_COUNT};
+
+use super::finding;
+use super::words::{count, list};
+use crate::ClusterView;
+
+pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+    findings.extend(copies(view));
+    findings.extend(missing(view));
+    findings.extend(reviewed(view, |review| review.is_moved).map(|disks| {
+        finding(
+            Severity::Degraded,
+            "DISK_MOVED",
+            [
+                format!("moved to another failure domain: {disks}"),
+                "files may survive fewer losses until the collector has spread their blocks again"
+                    .into(),
+                "eggscli gc damaged".into(),
+            ],
+        )
+    }));
+    findings.extend(reviewed(view, |review| review.is_behind).map(|disks| {
+        finding(
+            Severity::Degraded,
+            "DISK_ROLLED_BACK",
+            [
+                format!("returned in an older state, or as a copy: {disks}"),
+                "files may lack blocks until the collector has rebuilt them".into(),
+                "eggscli gc status".into(),
+            ],
+        )
+    }));
+}
+
+fn copies(view: &ClusterView) -> Option<HealthFinding> {
+    let copies = view.contenders.iter();
+    let copies = copies.filter_map(|copy| Some((copy, copy.original.as_ref()?)));
+    let remedy = match copies.clone().next()?.0.claimant.node.role() {
+        ProcessRole::Blocks => "eggscli disk list",
+        ProcessRole::Gc => "eggscli gc status",
+        ProcessRole::Registry | ProcessRole::Shard | ProcessRole::Cdc | ProcessRole::Client => {
+            "eggscli meta status --cluster-secret-file FILE"
+        }
+    };
+    let described = copies.map(|(copy, original)| {
+        let name = match copy.disk {
+            Some(disk) => format!("disk {disk}"),
+            None => original.node.to_string(),
+        };
+        let (there, here) = (&copy.claimant.address, &original.address);
+        format!("{name} at {there} (in use at {here})")
+    });
+    Some(finding(
+        Severity::Degraded,
+        "COPY_REFUSED",
+        [
+            format!(
+                "refused as a copy: {}",
+                list(&described.collect::<Vec<_>>())
+            ),
+            "a copy takes over if it starts while its original is down; stop it and erase it"
+                .into(),
+            remedy.into(),
+        ],
+    ))
+}
+
+/// Disks that are silent although their process runs.
+fn missing(view: &ClusterView) -> Option<HealthFinding> {
+    let disks = view.map.services.iter().zip(&view.services);
+    let missing = disks
+        .filter(|(info, state)| state.stale && !state.is_decommissioned() && view.is_up(info.node))
+        .map(|(info, _)| info);
+    let node = missing.clone().next()?.node;
+    let names = missing.map(|info| format!("{} of {}", info.service, info.node));
+    let names: Vec<String> = names.collect();
+    Some(finding(
+        Severity::Degraded,
+        "DISK_MISSING",
+        [
+            format!(
+                "{} unmounted, emptied, replaced or hung: {}",
+                count(names.len(), "disk is", "disks are"),
+                list(&names)
+            ),
+            "files with blocks there are read by way of parity and have less redundancy".into(),
+            format!("grep -i error DIR/log/{node}.log"),
+        ],
+    ))
+}
+
+/// `2 disks (a, b); 40 % of the shards are reviewed`.
+fn reviewed(view: &ClusterView, is_meant: fn(&DiskReview) -> bool) -> Option<String> {
+    let reviews = view.reviews.iter().filter(|review| is_meant(review));
+    let disks: Vec<_> = reviews.clone().map(|review| review.service).collect();
+    let left: usize = reviews.map(|review| review.shards_left.len()).sum();
+    let all = disks.len() * SHARD_COUNT;
+    let percent = (all.saturating_sub(left) * 100).checked_div(all)?;
+    Some(format!(
+        "{} ({}); {percent} % of the shards are reviewed",
+        count(disks.len(), "disk", "disks"),
+        list(&disks)
+    ))
+}

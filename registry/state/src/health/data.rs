@@ -1,0 +1,100 @@
+//! Checks the data: files that are unreadable or endangered, and writes that shards refuse.
+
+use eggs_proto::damage::RefusedWrite;
+use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::{PLACEMENT_SLACK_BYTES, SHARD_COUNT};
+
+use super::finding;
+use super::words::count;
+use crate::{ClusterView, DataView};
+
+const LIST_FILES: &str = "eggscli gc damaged";
+
+/// Runs after the checks of capacity, which explain most refused writes better.
+pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+    let data = &view.data;
+    findings.extend(unreadable(data));
+    findings.extend(endangered(data));
+    let is_explained = findings.iter().any(|found| {
+        let explains = ["CLUSTER_FULL", "FAILURE_DOMAINS_BELOW_SCHEME"];
+        found.severity == Severity::Down && explains.contains(&found.code.as_str())
+    });
+    findings.extend(data.refused.filter(|_| !is_explained).map(refused));
+}
+
+/// `at least 3 files have`.
+fn files_have(data: &DataView, number: u64) -> String {
+    let number = usize::try_from(number).unwrap_or(usize::MAX);
+    let least = if data.status.is_partial {
+        "at least "
+    } else {
+        ""
+    };
+    format!("{least}{}", count(number, "file has", "files have"))
+}
+
+fn unreadable(data: &DataView) -> Option<HealthFinding> {
+    let number = Some(data.status.unreadable).filter(|number| *number > 0)?;
+    Some(finding(
+        Severity::Down,
+        "FILES_UNREADABLE",
+        [
+            format!(
+                "{} lost more blocks than parity can replace",
+                files_have(data, number)
+            ),
+            "reads of these files fail; unless their disks return, replace or delete the files"
+                .into(),
+            LIST_FILES.into(),
+        ],
+    ))
+}
+
+fn endangered(data: &DataView) -> Option<HealthFinding> {
+    let what = match (data.status.endangered, data.uncounted_shards) {
+        (0, 0) => return None,
+        (0, shards) => format!(
+            "a disk with blocks is lost, and no collector has counted its files in {shards} of {SHARD_COUNT} shards"
+        ),
+        (number, _) => format!(
+            "{} less redundancy than the erasure scheme promises",
+            files_have(data, number)
+        ),
+    };
+    Some(finding(
+        Severity::Degraded,
+        "FILES_ENDANGERED",
+        [
+            what,
+            "these files survive fewer further losses until the collector has repaired them".into(),
+            LIST_FILES.into(),
+        ],
+    ))
+}
+
+fn refused(cause: RefusedWrite) -> HealthFinding {
+    let (severity, what, affects) = match cause {
+        RefusedWrite::NoRoom {
+            scheme,
+            block_bytes,
+        } => (
+            Severity::Down,
+            format!(
+                "a file stored {scheme} needs {} failure domains with a disk that has {} MiB free, and there are fewer",
+                scheme.blocks_min(),
+                block_bytes
+                    .saturating_add(PLACEMENT_SLACK_BYTES)
+                    .div_ceil(1 << 20)
+            ),
+            "writes of such files fail with ENOSPC; add disks, or delete files",
+        ),
+        // The cause may lie with one client, so this is no proof that the cluster is down.
+        RefusedWrite::DisksFailed => (
+            Severity::Degraded,
+            "disks that have space refused the blocks of a writer, or did not answer it".into(),
+            "such writes wait or fail with ENOSPC; the logs of the writer and the disks say why",
+        ),
+    };
+    let remedy = "eggscli disk list".into();
+    finding(severity, "WRITES_REFUSED", [what, affects.into(), remedy])
+}

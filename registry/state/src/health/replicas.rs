@@ -1,0 +1,116 @@
+//! Checks replicas that send heartbeats and are in trouble all the same.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::replicas::{ReplicaTrouble, TroubleKind};
+use eggs_proto::{GroupId, NodeId};
+
+use super::groups::{blocked_operations, named};
+use super::words::{count, list};
+use super::{GroupCondition, finding};
+use crate::ClusterView;
+
+/// The worst current trouble of each replica that has one.
+pub fn replica_troubles(view: &ClusterView) -> BTreeMap<(GroupId, NodeId), TroubleKind> {
+    let mut worst: BTreeMap<(GroupId, NodeId), TroubleKind> = BTreeMap::new();
+    for (reporter, trouble) in &view.replicas.troubles {
+        if is_current(view, *reporter, trouble) {
+            let kind = worst.entry((trouble.group, trouble.node));
+            let kind = kind.or_insert(trouble.kind);
+            *kind = trouble.kind.min(*kind);
+        }
+    }
+    worst
+}
+
+pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
+    let mut by_kind: BTreeMap<_, (BTreeSet<GroupId>, BTreeSet<NodeId>)> = BTreeMap::new();
+    for ((group, node), kind) in replica_troubles(view) {
+        let (groups, nodes) = by_kind.entry(kind).or_default();
+        groups.insert(group);
+        nodes.insert(node);
+    }
+    for (kind, (groups, nodes)) in by_kind {
+        let (groups, nodes) = (Vec::from_iter(groups), Vec::from_iter(nodes));
+        findings.extend(describe(kind, &groups, &nodes));
+    }
+}
+
+/// Returns false for an outdated report, and for one that a finding about silence explains.
+fn is_current(view: &ClusterView, reporter: NodeId, trouble: &ReplicaTrouble) -> bool {
+    let info = view.map.groups.get(usize::from(trouble.group.0));
+    let Some(info) = info.filter(|info| info.replicas.contains(&trouble.node)) else {
+        return false;
+    };
+    match trouble.kind {
+        // The changes stay lost while their only copy is switched off.
+        TroubleKind::Forked => true,
+        TroubleKind::Stalled => {
+            let condition = GroupCondition::of(view, info);
+            info.leader == Some(reporter) && condition <= GroupCondition::AtRisk
+        }
+        TroubleKind::Differs | TroubleKind::Lags | TroubleKind::Unverified => {
+            view.is_up(reporter) && view.is_up(trouble.node)
+        }
+    }
+}
+
+fn describe(kind: TroubleKind, groups: &[GroupId], nodes: &[NodeId]) -> Option<HealthFinding> {
+    let (group, node) = (groups.first()?, nodes.first()?.place());
+    let processes = list(nodes);
+    let number = count(groups.len(), "group", "groups");
+    let names = named(groups);
+    let status = format!("eggscli meta status {group} --cluster-secret-file FILE");
+    let log = format!("tail DIR/log/{node}.log");
+    let (severity, code, words) = match kind {
+        TroubleKind::Forked => (
+            Severity::Down,
+            "GROUP_FORKED",
+            [
+                format!("{number} lost acknowledged changes that are kept on {processes}: {names}"),
+                "a host was reset to a snapshot, and clients do not see these changes; choose a \
+                 history as docs/operate/reset-host.md says"
+                    .into(),
+                status,
+            ],
+        ),
+        TroubleKind::Stalled => (
+            Severity::Down,
+            "GROUP_STALLED",
+            [
+                format!("{number} without progress, led by {processes}: {names}"),
+                blocked_operations(groups),
+                log,
+            ],
+        ),
+        TroubleKind::Differs => (
+            Severity::Degraded,
+            "REPLICA_DIFFERS",
+            [
+                format!("the replicas of {number} differ, on {processes}: {names}"),
+                "a replica with wrong rows may give wrong answers".into(),
+                "eggscli meta verify --cluster-secret-file FILE".into(),
+            ],
+        ),
+        TroubleKind::Lags => (
+            Severity::Degraded,
+            "REPLICA_LAGGING",
+            [
+                format!("replicas of {number} are behind their leaders, on {processes}: {names}"),
+                "everything works; until they catch up, these groups bear one failure less".into(),
+                status,
+            ],
+        ),
+        TroubleKind::Unverified => (
+            Severity::Degraded,
+            "REPLICA_UNVERIFIED",
+            [
+                format!("replicas of {number} give no digest in time, on {processes}: {names}"),
+                "wrong rows in these replicas would go unnoticed".into(),
+                log,
+            ],
+        ),
+    };
+    Some(finding(severity, code, words))
+}

@@ -1,0 +1,250 @@
+//! Grants the name of a process, and each disk, to one location at a time.
+//!
+//! A newcomer gets the name at once if it proves that its predecessor has ended. Otherwise the
+//! predecessor's heartbeats decide: silence passes the name on, and a heartbeat reveals a copy.
+//!
+//! **Invariant:** no name leaves a location that the registry still hears from, except to a process
+//! that has bound the same address.
+
+use eggs_machine::{Fault, StoreRead, Stored};
+use eggs_proto::location::{
+    ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameHolder,
+};
+use eggs_proto::{BlockServiceId, InvalidArgument, NodeId, Refusal};
+use serde::{Deserialize, Serialize};
+
+use super::review_disk::{ReviewCause, begin_review};
+use crate::record::{ClusterRecord, NodeRecord, ServiceRecord};
+use crate::tables::{self, CONTENDERS, DISK_LOCATIONS, NODES, PROCESS_LOCATIONS, SERVICES};
+use crate::transaction::{CommandError, Transaction};
+use crate::{ADDRESS_BYTES_MAX, SERVICES_PER_NODE_MAX};
+
+/// A heartbeat may take so many milliseconds to reach the state. Only a later one proves life.
+const HEARTBEAT_DELAY_MS: u64 = 3_000;
+/// A contender is forgotten so many milliseconds after its last claim.
+const CONTENDER_KEPT_MS: u64 = 30_000;
+/// Most contenders. Further ones wait without a record.
+const CONTENDERS_MAX: usize = 512;
+
+/// The location that has the name of a process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct ProcessLocationRecord {
+    location: LocationId,
+    /// Observed time of the grant.
+    granted_ms: u64,
+}
+
+/// The location that has the name of a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct DiskLocationRecord {
+    node: NodeId,
+    location: LocationId,
+    /// Observed time of the last grant.
+    granted_ms: u64,
+    /// The last number of the disk's mark.
+    mark: u64,
+}
+
+/// A process or a disk that claims a name which another location has.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameContender {
+    /// The process that claims the name, with its address.
+    pub claimant: NameHolder,
+    /// The disk; `None` for the name of the process.
+    pub disk: Option<BlockServiceId>,
+    /// The process that has the name, once it was heard meanwhile. The contender is a copy then.
+    pub original: Option<NameHolder>,
+    location: LocationId,
+    /// Observed time from which the registry listens for the holder. A refusal ends that.
+    since_ms: Option<u64>,
+    /// Observed time of the last claim.
+    last_ms: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct ContendersRecord(Vec<NameContender>);
+
+impl Stored for ProcessLocationRecord {
+    const WHAT: &'static str = "registry_process_locations";
+}
+impl Stored for DiskLocationRecord {
+    const WHAT: &'static str = "registry_disk_locations";
+}
+impl Stored for ContendersRecord {
+    const WHAT: &'static str = "registry_contenders";
+}
+
+/// The contenders that have claimed a name lately.
+pub(crate) fn contenders(
+    store: &dyn StoreRead,
+    cluster: &ClusterRecord,
+) -> Result<Vec<NameContender>, Fault> {
+    let ContendersRecord(mut all) = tables::get(store, CONTENDERS, ())?.unwrap_or_default();
+    all.retain(|one| cluster.observed_ms.saturating_sub(one.last_ms) <= CONTENDER_KEPT_MS);
+    Ok(all)
+}
+
+/// Returns true if the registry has granted all of this claim before. It needs no command then.
+pub fn is_granted(store: &dyn StoreRead, claim: &LocationClaim) -> Result<bool, Fault> {
+    let known: Option<ProcessLocationRecord> = tables::get(store, PROCESS_LOCATIONS, claim.node)?;
+    let mut is_granted = known.is_some_and(|known| known.location == claim.location)
+        && claim.disks.len() <= SERVICES_PER_NODE_MAX;
+    for disk in &claim.disks {
+        let claimed = (claim.node, disk.location, disk.mark.next);
+        is_granted = is_granted
+            && !disk.was_refused
+            && tables::get::<_, DiskLocationRecord>(store, DISK_LOCATIONS, disk.service)?
+                .is_some_and(|known| (known.node, known.location, known.mark) == claimed);
+    }
+    Ok(is_granted)
+}
+
+/// Decides on a claim. Only registered processes and disks get a record, which limits the tables.
+pub(crate) fn claim_location(
+    tx: &mut Transaction<'_>,
+    claim: &LocationClaim,
+) -> Result<ClaimVerdicts, CommandError> {
+    if claim.disks.len() > SERVICES_PER_NODE_MAX || claim.address.len() > ADDRESS_BYTES_MAX {
+        return Err(Refusal::Invalid(InvalidArgument::List).into());
+    }
+    let before = contenders(tx.store, &tx.cluster)?;
+    let mut contest = NameContest {
+        claim,
+        contenders: before.clone(),
+    };
+    let process = contest.claim_process(tx)?;
+    let mut disks = Vec::new();
+    if process == LocationVerdict::Granted {
+        for disk in &claim.disks {
+            disks.push(contest.claim_disk(tx, disk)?);
+        }
+    }
+    if contest.contenders != before {
+        let record = ContendersRecord(contest.contenders);
+        tables::put(tx.store, CONTENDERS, (), &record);
+    }
+    Ok(ClaimVerdicts { process, disks })
+}
+
+/// The name of a process or of a disk, at the location that claims it.
+type ClaimedName = (Option<BlockServiceId>, LocationId);
+
+struct NameContest<'a> {
+    claim: &'a LocationClaim,
+    contenders: Vec<NameContender>,
+}
+
+impl NameContest<'_> {
+    fn claim_process(&mut self, tx: &mut Transaction<'_>) -> Result<LocationVerdict, Fault> {
+        let (claim, node) = (self.claim, self.claim.node);
+        let Some(process) = tables::get::<_, NodeRecord>(tx.store, NODES, node)? else {
+            return Ok(LocationVerdict::Granted);
+        };
+        let known: Option<ProcessLocationRecord> = tables::get(tx.store, PROCESS_LOCATIONS, node)?;
+        let may_live = known.is_some_and(|known| {
+            let has_ended = known.location == claim.location
+                || (claim.has_bound_address && claim.address == process.address);
+            !has_ended && !tx.cluster.is_stale(process.seen_ms.max(known.granted_ms))
+        });
+        let name = (None, claim.location);
+        if may_live {
+            let address = process.address;
+            let holder = NameHolder { node, address };
+            return Ok(self.contend(&tx.cluster, name, holder, process.seen_ms));
+        }
+        let record = ProcessLocationRecord {
+            location: claim.location,
+            granted_ms: tx.cluster.observed_ms,
+        };
+        tables::put(tx.store, PROCESS_LOCATIONS, node, &record);
+        Ok(self.grant(name))
+    }
+
+    fn claim_disk(
+        &mut self,
+        tx: &mut Transaction<'_>,
+        disk: &DiskClaim,
+    ) -> Result<LocationVerdict, Fault> {
+        let service = disk.service;
+        let Some(registered) = tables::get::<_, ServiceRecord>(tx.store, SERVICES, service)? else {
+            return Ok(LocationVerdict::Granted);
+        };
+        let name = (Some(service), disk.location);
+        if let Some(known) =
+            tables::get::<_, DiskLocationRecord>(tx.store, DISK_LOCATIONS, service)?
+        {
+            // An open disk is locked, and only one location acts as a process.
+            let has_ended = known.location == disk.location || known.node == self.claim.node;
+            let is_silent = tx
+                .cluster
+                .is_stale(registered.seen_ms.max(known.granted_ms));
+            if disk.was_refused || !(has_ended || is_silent) {
+                let process: Option<NodeRecord> = tables::get(tx.store, NODES, known.node)?;
+                let holder = NameHolder {
+                    node: known.node,
+                    address: process.map(|process| process.address).unwrap_or_default(),
+                };
+                return Ok(self.contend(&tx.cluster, name, holder, registered.seen_ms));
+            }
+            if ![disk.mark.confirmed, disk.mark.next].contains(&known.mark) {
+                begin_review(tx, service, ReviewCause::Behind)?;
+            }
+        }
+        let record = DiskLocationRecord {
+            node: self.claim.node,
+            location: disk.location,
+            granted_ms: tx.cluster.observed_ms,
+            mark: disk.mark.next,
+        };
+        tables::put(tx.store, DISK_LOCATIONS, service, &record);
+        Ok(self.grant(name))
+    }
+
+    fn position(&self, name: ClaimedName) -> Option<usize> {
+        let mut all = self.contenders.iter();
+        all.position(|one| one.claimant.node == self.claim.node && (one.disk, one.location) == name)
+    }
+
+    fn grant(&mut self, name: ClaimedName) -> LocationVerdict {
+        if let Some(at) = self.position(name) {
+            self.contenders.remove(at);
+        }
+        LocationVerdict::Granted
+    }
+
+    /// Lets the claimant wait until the registry hears from the holder, last heard at `heard_ms`.
+    fn contend(
+        &mut self,
+        cluster: &ClusterRecord,
+        name: ClaimedName,
+        holder: NameHolder,
+        heard_ms: u64,
+    ) -> LocationVerdict {
+        let now_ms = cluster.observed_ms;
+        let Some(at) = self.position(name) else {
+            let (node, address) = (self.claim.node, self.claim.address.clone());
+            self.contenders.push(NameContender {
+                claimant: NameHolder { node, address },
+                disk: name.0,
+                original: None,
+                location: name.1,
+                since_ms: Some(now_ms),
+                last_ms: now_ms,
+            });
+            self.contenders.truncate(CONTENDERS_MAX);
+            return LocationVerdict::Waits;
+        };
+        let contender = &mut self.contenders[at];
+        contender.last_ms = now_ms;
+        let since_ms = *contender.since_ms.get_or_insert(now_ms);
+        let lives = heard_ms.saturating_sub(since_ms) > HEARTBEAT_DELAY_MS
+            && now_ms.saturating_sub(heard_ms) < HEARTBEAT_DELAY_MS;
+        if !lives {
+            return LocationVerdict::Waits;
+        }
+        // The holder has to prove its life anew for the next start of the copy.
+        contender.since_ms = None;
+        contender.original = Some(holder.clone());
+        LocationVerdict::Copy(holder)
+    }
+}

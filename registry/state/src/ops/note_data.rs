@@ -1,0 +1,99 @@
+//! A collector or a shard reports news about the data.
+
+use std::collections::BTreeSet;
+
+use eggs_proto::damage::{DataNews, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage};
+use eggs_proto::registry::SchemeInUse;
+use eggs_proto::{GroupId, InvalidArgument, PolicyKind, Refusal, SHARD_COUNT, ShardId};
+
+use crate::data::{DamageRecord, DataRecord};
+use crate::record::SchemeRecord;
+use crate::tables::{self, DAMAGE, DATA, SCHEMES};
+use crate::transaction::{CommandError, Transaction};
+use crate::{schemes, services};
+
+pub(crate) fn note_data(tx: &mut Transaction<'_>, news: DataNews) -> Result<(), CommandError> {
+    if !is_valid(&news) {
+        return Err(Refusal::Invalid(InvalidArgument::List).into());
+    }
+    let mut record = DataRecord::read(tx.store)?;
+    let observed_ms = tx.cluster.observed_ms;
+    match news {
+        DataNews::Counted(shards) => {
+            note_counts(tx, shards);
+            return Ok(());
+        }
+        DataNews::OtherPolicy => return forget_unfit_schemes(tx, &record),
+        DataNews::Scrubbed(shards) => {
+            record.scrubbed.resize(SHARD_COUNT, None);
+            for shard in shards {
+                record.scrubbed[usize::from(shard.0)] = Some(tx.now);
+            }
+        }
+        DataNews::Refused(RefusedWrite::NoRoom {
+            scheme,
+            block_bytes,
+        }) => record.no_room = Some((observed_ms, scheme, block_bytes)),
+        DataNews::Refused(RefusedWrite::DisksFailed) => record.disks_failed_ms = Some(observed_ms),
+        DataNews::RootPolicies(policies) => record.root = policies,
+    }
+    tables::put(tx.store, DATA, (), &record);
+    Ok(())
+}
+
+fn is_valid(news: &DataNews) -> bool {
+    match news {
+        DataNews::Counted(shards) => {
+            let mut examples = shards.iter().map(|(_, damage)| damage.examples.len());
+            shards.len() <= SHARD_COUNT && examples.all(|count| count <= SHARD_EXAMPLES_MAX)
+        }
+        DataNews::Scrubbed(shards) => shards.len() <= SHARD_COUNT,
+        DataNews::Refused(RefusedWrite::NoRoom { scheme, .. }) => scheme.is_valid(),
+        DataNews::Refused(RefusedWrite::DisksFailed) | DataNews::OtherPolicy => true,
+        DataNews::RootPolicies(policies) => {
+            policies.len() <= 2
+                && policies.iter().all(|policy| {
+                    matches!(policy.kind(), PolicyKind::Extent | PolicyKind::Class)
+                        && policy.validate().is_ok()
+                })
+        }
+    }
+}
+
+fn note_counts(tx: &mut Transaction<'_>, shards: Vec<(ShardId, ShardDamage)>) {
+    for (shard, damage) in shards {
+        let key = GroupId::of_shard(shard);
+        if damage == ShardDamage::default() {
+            tables::remove(tx.store, DAMAGE, key);
+        } else {
+            tables::put(tx.store, DAMAGE, key, &DamageRecord(damage));
+        }
+    }
+}
+
+/// Drops the schemes for which the cluster is too small, except those of the root directory. So a
+/// finding ends when the operator mends a policy. The next write of such a scheme raises it again.
+fn forget_unfit_schemes(tx: &mut Transaction<'_>, record: &DataRecord) -> Result<(), CommandError> {
+    let disks = services::list(tx.store)?.into_values();
+    let in_service = disks.filter(|disk| !disk.condition.is_decommissioned());
+    let domains: BTreeSet<_> = in_service.map(|disk| (disk.class, disk.domain)).collect();
+    let fits = |used: &SchemeInUse| {
+        let of_class = domains.iter().filter(|(class, _)| *class == used.class);
+        of_class.count() >= used.scheme.blocks()
+    };
+    let root = record.root_schemes();
+    let mut was_dropped = false;
+    for (used, _) in schemes::list(tx.store)? {
+        if !fits(&used) && !root.contains(&used) {
+            tables::remove(tx.store, SCHEMES, used);
+            was_dropped = true;
+        }
+    }
+    // Without any scheme, the registry would assume the built-in ones.
+    if was_dropped && schemes::list(tx.store)?.is_empty() {
+        for used in root.into_iter().filter(fits) {
+            tables::put(tx.store, SCHEMES, used, &SchemeRecord { last_used: tx.now });
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,74 @@
+//! Keeps the disks whose extents the collectors have to review, until all shards are in order.
+//!
+//! **Invariant:** the command that shows the cause also begins the review. So health is never `ok`
+//! in between.
+
+use eggs_machine::{Fault, StoreRead, Stored};
+use eggs_proto::location::{DiskReview, ReviewProgress};
+use eggs_proto::{BlockServiceId, InvalidArgument, Refusal, SHARD_COUNT, ShardId};
+use serde::{Deserialize, Serialize};
+
+use crate::tables::{self, REVIEWS};
+use crate::transaction::{CommandError, Transaction};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct ReviewRecord(DiskReview);
+
+impl Stored for ReviewRecord {
+    const WHAT: &'static str = "registry_reviews";
+}
+
+/// Why a disk needs a review.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReviewCause {
+    Moved,
+    Behind,
+}
+
+/// All reviews, in order of their disks.
+pub fn reviews(store: &dyn StoreRead) -> Result<Vec<DiskReview>, Fault> {
+    let all = tables::list::<BlockServiceId, ReviewRecord>(store, REVIEWS)?;
+    Ok(all.into_iter().map(|(_, record)| record.0).collect())
+}
+
+/// Begins a review. One that is under way begins anew, and keeps its causes.
+pub(super) fn begin_review(
+    tx: &mut Transaction<'_>,
+    service: BlockServiceId,
+    cause: ReviewCause,
+) -> Result<(), Fault> {
+    let known: Option<ReviewRecord> = tables::get(tx.store, REVIEWS, service)?;
+    let (is_moved, is_behind) = known.map_or((false, false), |r| (r.0.is_moved, r.0.is_behind));
+    let review = DiskReview {
+        service,
+        began: tx.cluster.epoch,
+        is_moved: is_moved || cause == ReviewCause::Moved,
+        is_behind: is_behind || cause == ReviewCause::Behind,
+        shards_left: ShardId::all().collect(),
+    };
+    tables::put(tx.store, REVIEWS, service, &ReviewRecord(review));
+    tx.advance_epoch(); // so that no later review has the same beginning
+    Ok(())
+}
+
+/// Notes the shards that are in order. Ignores progress of a review that has begun anew since.
+pub(crate) fn note_review(
+    tx: &mut Transaction<'_>,
+    progress: &ReviewProgress,
+) -> Result<(), CommandError> {
+    if progress.shards.len() > SHARD_COUNT {
+        return Err(Refusal::Invalid(InvalidArgument::List).into());
+    }
+    let known: Option<ReviewRecord> = tables::get(tx.store, REVIEWS, progress.service)?;
+    let Some(mut record) = known.filter(|record| record.0.began == progress.began) else {
+        return Ok(());
+    };
+    let left = &mut record.0.shards_left;
+    left.retain(|shard| !progress.shards.contains(shard));
+    if left.is_empty() {
+        tables::remove(tx.store, REVIEWS, progress.service);
+    } else {
+        tables::put(tx.store, REVIEWS, progress.service, &record);
+    }
+    Ok(())
+}

@@ -1,0 +1,166 @@
+//! News about the data reach the health report, and leave it again.
+
+use eggs_proto::damage::{DataNews, LostDisks, RefusedWrite, ShardDamage};
+use eggs_proto::registry::SchemeInUse;
+use eggs_proto::{
+    ExtentPolicy, ExtentRow, InodeId, InodeKind, InvalidArgument, Policy, Refusal, Scheme,
+    ServiceState, ShardId, StorageClass,
+};
+use eggs_registry_state::{Beat, RegistryCommand, health, is_news};
+
+use crate::support::{Registry, blocks, hdd, shard_node};
+
+const NONE: [&str; 0] = [];
+
+fn note(registry: &mut Registry, news: DataNews) {
+    registry.command(&RegistryCommand::NoteData(news)).unwrap();
+}
+
+fn uses(registry: &mut Registry, scheme: Scheme) {
+    let class = StorageClass::Hdd;
+    let (node, in_use) = (shard_node(0), vec![SchemeInUse { class, scheme }]);
+    let command = RegistryCommand::NoteSchemes { node, in_use };
+    registry.command(&command).unwrap();
+}
+
+fn file(shard: u8) -> InodeId {
+    InodeId::new(InodeKind::File, ShardId(shard), 1)
+}
+
+fn counted(shard: u8, unreadable: u32, endangered: u32) -> DataNews {
+    let damage = ShardDamage {
+        unreadable,
+        endangered,
+        examples: Vec::from_iter((unreadable + endangered > 0).then(|| file(shard))),
+        ..ShardDamage::default()
+    };
+    DataNews::Counted(vec![(ShardId(shard), damage)])
+}
+
+/// Heartbeats of disks of 1 GiB with so many MiB free.
+fn with_free(beats: &[Beat], mib: u64) -> Vec<Beat> {
+    let mut beats = beats.to_vec();
+    for disk in beats.iter_mut().flat_map(|beat| &mut beat.services) {
+        (disk.capacity_bytes, disk.available_bytes) = (1 << 30, mib << 20);
+    }
+    beats
+}
+
+#[test]
+fn a_count_lasts_through_terms_until_the_next_one_of_its_shard() {
+    let (mut registry, beats) = Registry::healthy();
+    note(&mut registry, counted(1, 0, 5));
+    note(&mut registry, counted(9, 2, 1));
+    registry.term += 1;
+    registry.seconds(100, &beats);
+    assert_eq!(registry.codes(), ["FILES_UNREADABLE", "FILES_ENDANGERED"]);
+    let status = registry.view().data.status;
+    assert_eq!((status.unreadable, status.endangered), (2, 6));
+    assert_eq!(status.examples, [file(9), file(1)]);
+    assert!(!is_news(&registry.store, &counted(1, 0, 5)).unwrap());
+    assert!(!is_news(&registry.store, &counted(2, 0, 0)).unwrap());
+    assert!(is_news(&registry.store, &counted(9, 0, 0)).unwrap());
+    note(&mut registry, counted(9, 0, 0));
+    assert_eq!(registry.codes(), ["FILES_ENDANGERED"]);
+    note(&mut registry, counted(1, 0, 0));
+    assert_eq!(registry.codes(), NONE);
+
+    let examples = vec![file(1); 4];
+    let damage = ShardDamage {
+        examples,
+        ..ShardDamage::default()
+    };
+    let too_long = RegistryCommand::NoteData(DataNews::Counted(vec![(ShardId(1), damage)]));
+    assert_eq!(
+        registry.refusal(&too_long),
+        Refusal::Invalid(InvalidArgument::List)
+    );
+}
+
+#[test]
+fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted() {
+    let (mut registry, mut beats) = Registry::healthy();
+    let gone = beats.iter_mut().find(|beat| beat.node == blocks(3));
+    gone.unwrap().services.remove(0);
+    registry.seconds(20, &beats);
+    let (service, state) = (hdd(3), ServiceState::Decommissioned);
+    let give_up = RegistryCommand::SetServiceState { service, state };
+    registry.command(&give_up).unwrap();
+    let safe = ShardDamage {
+        lost_disks: LostDisks::of(&registry.view().map),
+        ..ShardDamage::default()
+    };
+    for shard in ShardId::all() {
+        assert_eq!(registry.codes(), ["FILES_ENDANGERED"]);
+        let news = DataNews::Counted(vec![(shard, safe.clone())]);
+        note(&mut registry, news);
+    }
+    assert_eq!(registry.codes(), NONE);
+}
+
+#[test]
+fn the_scrub_is_as_old_as_its_oldest_shard() {
+    let (mut registry, beats) = Registry::healthy();
+    let others = || DataNews::Scrubbed(ShardId::all().skip(1).collect());
+    note(&mut registry, others());
+    assert_eq!(registry.view().data.status.scrubbed, None);
+    note(&mut registry, DataNews::Scrubbed(vec![ShardId(0)]));
+    let then = registry.view().map.time;
+    registry.seconds(5, &beats);
+    note(&mut registry, others());
+    assert_eq!(registry.view().data.status.scrubbed, Some(then));
+}
+
+#[test]
+fn disks_that_placement_passes_over_are_full() {
+    let (mut registry, beats) = Registry::healthy();
+    registry.seconds(1, &with_free(&beats, 65));
+    assert_eq!(registry.codes(), NONE);
+    registry.seconds(1, &with_free(&beats, 63));
+    assert_eq!(registry.codes(), ["CLUSTER_FULL", "CLUSTER_FULL"]);
+}
+
+#[test]
+fn a_refused_write_counts_until_room_appears_or_for_a_while() {
+    let (mut registry, beats) = Registry::healthy();
+    let (scheme, block_bytes) = (Scheme { data: 1, parity: 2 }, 20 << 20);
+    uses(&mut registry, scheme);
+    let refused = RefusedWrite::NoRoom {
+        scheme,
+        block_bytes,
+    };
+    note(&mut registry, DataNews::Refused(refused));
+    registry.seconds(60, &with_free(&beats, 83));
+    assert_eq!(registry.codes(), ["WRITES_REFUSED"]);
+    registry.seconds(1, &with_free(&beats, 84));
+    assert_eq!(registry.codes(), NONE);
+
+    note(&mut registry, DataNews::Refused(RefusedWrite::DisksFailed));
+    registry.seconds(19, &beats);
+    assert_eq!(registry.codes(), ["WRITES_REFUSED"]);
+    registry.seconds(1, &beats);
+    assert_eq!(registry.codes(), NONE);
+}
+
+#[test]
+fn the_remedy_does_not_set_a_root_policy_that_fits_already() {
+    let (mut registry, _) = Registry::healthy();
+    let root = |scheme| {
+        let extent_bytes_max = 20 << 20;
+        let rows = vec![ExtentRow {
+            extent_bytes_max,
+            scheme,
+        }];
+        DataNews::RootPolicies(vec![Policy::Extent(ExtentPolicy { rows })])
+    };
+    let remedy = |registry: &Registry| health(&registry.view()).findings[0].remedy.clone();
+    let wide = Scheme::new(14, 4).unwrap();
+    uses(&mut registry, wide);
+    note(&mut registry, root(wide));
+    note(&mut registry, DataNews::OtherPolicy);
+    assert!(remedy(&registry).starts_with("eggscli policy set / extent"));
+    note(&mut registry, root(Scheme { data: 4, parity: 2 }));
+    assert_eq!(remedy(&registry), "eggscli policy list");
+    note(&mut registry, DataNews::OtherPolicy);
+    assert_eq!(registry.codes(), NONE);
+}

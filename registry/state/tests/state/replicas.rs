@@ -1,0 +1,97 @@
+//! Health of replicas that send heartbeats, and the positions of their stores.
+
+use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, StorePosition, TroubleKind};
+use eggs_proto::{GroupId, NodeId};
+use eggs_registry_state::{Beat, RegistryCommand, replica_report};
+
+use crate::support::{Registry, shard_node};
+
+/// The process `from` reports these troubles of replicas of one group.
+fn report(registry: &mut Registry, from: u32, troubles: &[(u32, TroubleKind)]) {
+    let trouble = |(index, kind): &(u32, TroubleKind)| ReplicaTrouble {
+        group: GroupId(7),
+        node: shard_node(*index),
+        kind: *kind,
+    };
+    let report = ReplicaReport {
+        position: None,
+        troubles: troubles.iter().map(trouble).collect(),
+    };
+    let node = shard_node(from);
+    let command = RegistryCommand::NoteReplicas { node, report };
+    registry.command(&command).unwrap();
+}
+
+fn without(beats: &[Beat], gone: NodeId) -> Vec<Beat> {
+    let kept = beats.iter().filter(|beat| beat.node != gone);
+    kept.cloned().collect()
+}
+
+#[test]
+fn each_trouble_is_a_finding_until_the_next_report() {
+    let (mut registry, _) = Registry::healthy();
+    for (kind, code) in [
+        (TroubleKind::Forked, "GROUP_FORKED"),
+        (TroubleKind::Stalled, "GROUP_STALLED"),
+        (TroubleKind::Differs, "REPLICA_DIFFERS"),
+        (TroubleKind::Lags, "REPLICA_LAGGING"),
+        (TroubleKind::Unverified, "REPLICA_UNVERIFIED"),
+    ] {
+        report(&mut registry, 0, &[(0, kind)]);
+        assert_eq!(registry.codes(), [code]);
+    }
+    report(&mut registry, 0, &[]);
+    assert!(registry.codes().is_empty());
+}
+
+#[test]
+fn silence_explains_a_lag_but_ends_no_fork() {
+    let (mut registry, beats) = Registry::healthy();
+    report(&mut registry, 0, &[(2, TroubleKind::Lags)]);
+    registry.seconds(9, &without(&beats, shard_node(2)));
+    assert_eq!(registry.codes(), ["GROUP_QUORUM_AT_RISK", "NODE_DOWN"]);
+    report(&mut registry, 2, &[(2, TroubleKind::Forked)]);
+    assert_eq!(registry.codes()[0], "GROUP_FORKED");
+    registry.seconds(1, &beats);
+    assert_eq!(registry.codes(), ["GROUP_FORKED"]);
+}
+
+#[test]
+fn deposed_leaders_and_former_members_raise_no_alarm() {
+    let (mut registry, _) = Registry::healthy();
+    let troubles = [(1, TroubleKind::Stalled), (9, TroubleKind::Forked)];
+    report(&mut registry, 1, &troubles);
+    assert!(registry.codes().is_empty());
+}
+
+#[test]
+fn a_handover_is_no_outage_unless_it_fails() {
+    let (mut registry, mut beats) = Registry::healthy();
+    for (from, to) in [(0, 1), (1, 2)] {
+        beats[from].leads.retain(|group| *group != GroupId(7));
+        registry.seconds(4, &beats);
+        assert!(registry.codes().is_empty(), "{:?}", registry.codes());
+        beats[to].leads.push(GroupId(7));
+        registry.seconds(1, &beats);
+    }
+    beats[2].leads.clear();
+    registry.seconds(6, &beats);
+    assert_eq!(registry.codes(), ["GROUP_WITHOUT_LEADER"]);
+}
+
+#[test]
+fn a_report_without_a_position_keeps_the_known_one() {
+    let (mut registry, _) = Registry::healthy();
+    let (node, position) = (shard_node(1), Some(StorePosition { run: 3, batch: 4 }));
+    let first = ReplicaReport {
+        position,
+        troubles: Vec::new(),
+    };
+    let note = RegistryCommand::NoteReplicas {
+        node,
+        report: first.clone(),
+    };
+    registry.command(&note).unwrap();
+    report(&mut registry, 1, &[]);
+    assert_eq!(replica_report(&registry.store, node).unwrap(), first);
+}
