@@ -51,7 +51,12 @@ impl Ext4Volume {
 
     /// Mounts the volume again. Returns false if this fails.
     pub fn mount(&self) -> bool {
-        run("mount", &[&"-o", &"loop", &self.image, &self.mounted])
+        // A mount namespace that another process has made meanwhile still holds the old mount.
+        // `mount` would reuse its loop device, and get the file system that is shut down.
+        let copy = self.image.with_extension("copy");
+        run("cp", &[&"--sparse=always", &self.image, &copy])
+            && std::fs::rename(&copy, &self.image).is_ok()
+            && run("mount", &[&"-o", &"loop", &self.image, &self.mounted])
     }
 
     /// Unmounts the volume, unless it is in use. Returns whether that worked.

@@ -42,7 +42,16 @@ pub struct ClusterOptions<'a> {
 }
 
 impl ClusterOptions<'_> {
-    /// One replica and five failure domains, for tests that need no failover. It starts faster.
+    /// One replica of the metadata, for tests that need no failover. It takes much less processor
+    /// time.
+    pub fn one_replica() -> Self {
+        Self {
+            args: &["--meta-replicas=1"],
+            ..Self::default()
+        }
+    }
+
+    /// One replica, and only five failure domains.
     pub fn small() -> Self {
         Self {
             args: &["--meta-replicas=1", "--failure-domains=5"],

@@ -54,6 +54,8 @@ pub struct HandCluster {
     home: TempDir,
     net: String,
     programs: PathBuf,
+    /// How many hosts have a replica of the registry and of the metadata.
+    metadata_hosts: usize,
     /// The commands of `by-hand.md`.
     guide: Vec<PageCommand>,
     /// Shell assignments that precede each command.
@@ -79,6 +81,7 @@ impl HandCluster {
             home,
             net: format!("127.{}.{}.", 1 + own / 250 % 250, own % 250),
             programs: program_dir()?,
+            metadata_hosts: 3,
             guide: guide.commands(),
             variables: vec!["export EGGS_CLUSTER_SECRET_FILE=/etc/eggsfs/cluster".into()],
             placeholders: Vec::new(),
@@ -86,7 +89,18 @@ impl HandCluster {
         })
     }
 
-    /// Starts metadata on three hosts, disks on `storage_hosts`, and one collector. Sets the extent
+    /// Leaves registry and metadata to host 0. Such a cluster takes a fraction of the processor
+    /// time, so it suits the tests of disks.
+    pub fn with_one_metadata_host(mut self) -> Self {
+        self.metadata_hosts = 1;
+        for port in 7000..7003 {
+            self.define(&format!(",1=127.0.1.2:{port},2=127.0.1.3:{port}"), "");
+        }
+        self.define(",127.0.1.2:7000,127.0.1.3:7000", "");
+        self
+    }
+
+    /// Starts the metadata hosts, disks on `storage_hosts`, and one collector. Sets the extent
     /// policy of the root, and waits until the cluster is healthy.
     pub fn start_all(&mut self, storage_hosts: usize, extent_policy: &str) -> Result<()> {
         for command in self.guide.clone() {
@@ -94,7 +108,7 @@ impl HandCluster {
                 Some("blocks") => storage_hosts,
                 Some("gc") => 1,
                 Some("fuse") => 0,
-                Some(_) => 3,
+                Some(_) => self.metadata_hosts,
                 None if command.line == "eggscli status" => 0,
                 None => 1,
             };

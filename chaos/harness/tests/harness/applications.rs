@@ -10,7 +10,7 @@ const PYTHON: &str = "/usr/bin/python3 -B";
 
 #[test]
 fn common_tools_work_as_documented() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     cluster.wait_healthy()?;
     cluster.operate("mkdir /append /on")?;
     cluster.operate("policy set /on edit on")?;

@@ -13,6 +13,11 @@ pub(crate) fn hosts() -> Result<HandCluster> {
     HandCluster::new(GUIDE)
 }
 
+/// Like [`hosts`], for tests in which no metadata host fails.
+pub(crate) fn storage_hosts() -> Result<HandCluster> {
+    hosts().map(HandCluster::with_one_metadata_host)
+}
+
 #[test]
 fn the_guide_for_several_hosts_makes_a_cluster_that_survives_one() -> Result<()> {
     hosts()?.with_logs(|cluster| {

@@ -48,7 +48,7 @@ fn grow(cluster: &mut HandCluster) -> Result<()> {
 
 #[test]
 fn old_files_and_copies_follow_a_new_policy() -> Result<()> {
-    crate::by_hand::hosts()?.with_logs(|cluster| {
+    crate::by_hand::storage_hosts()?.with_logs(|cluster| {
         grow(cluster)?;
         let identities = "stat --cached=never -c '%n %i %s %y %z' /mnt/eggsfs/data/f*";
         let before = run(cluster, identities)?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use eggs_harness::{HandCluster, OperatorPage, eventually, until};
 
-use crate::by_hand::hosts;
+use crate::by_hand::{hosts, storage_hosts};
 
 const PAGE: OperatorPage<'_> = OperatorPage(include_str!("../../../../docs/operate/copies.md"));
 const BOUND: Duration = Duration::from_secs(120);
@@ -113,7 +113,7 @@ fn unmount_disk(cluster: &mut HandCluster) -> Result<()> {
 
 #[test]
 fn moved_reset_and_missing_disks_are_reported_and_cost_no_redundancy() -> Result<()> {
-    hosts()?.with_logs(|cluster| {
+    storage_hosts()?.with_logs(|cluster| {
         cluster.set_options("blocks", "--disk hdd:/disks/c --disk flash:/disks/d");
         cluster.start_all(3, POLICY)?;
         cluster.write_files("/old", 48, FILE_BYTES)?;

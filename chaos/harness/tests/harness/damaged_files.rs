@@ -49,7 +49,7 @@ fn wait_for_list(cluster: &HandCluster, expected: &[String]) -> Result<()> {
 
 #[test]
 fn health_names_damaged_files_until_they_are_repaired_replaced_or_deleted() -> Result<()> {
-    crate::by_hand::hosts()?.with_logs(|cluster| {
+    crate::by_hand::storage_hosts()?.with_logs(|cluster| {
         cluster.set_options("gc", "--heal-interval-ms 2000 --report-interval-ms 200");
         cluster.start_all(3, "20M=1+2")?;
         cluster.write_files("/data", 4, FILE_BYTES)?;
@@ -85,12 +85,10 @@ fn health_names_damaged_files_until_they_are_repaired_replaced_or_deleted() -> R
     })
 }
 
-/// The new processes of the registry have only their disks, and no collector reminds them.
+/// The new process of the registry has only its disk, and no collector reminds it.
 fn the_alarm_outlives_processes(cluster: &mut HandCluster) -> Result<()> {
     cluster.kill(&["gc0"]);
-    for name in ["shuckle0", "shuckle1", "shuckle2"] {
-        cluster.start(name, "")?;
-    }
+    cluster.start("shuckle0", "")?;
     cluster.wait_for_status("damaged: /data/f0")?;
     cluster.start("gc0", "")
 }

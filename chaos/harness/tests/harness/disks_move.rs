@@ -27,7 +27,7 @@ fn disks(cluster: &TestCluster) -> Result<Vec<(String, String)>> {
 
 #[test]
 fn disks_that_change_places_are_recognised_and_read() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     write_files(&cluster, "f")?;
     let before = disks(&cluster)?;
     ensure!(

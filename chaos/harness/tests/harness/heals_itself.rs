@@ -42,7 +42,7 @@ fn made_since(cluster: &TestCluster, before: &[StoredBlock]) -> Result<Vec<Store
 
 #[test]
 fn what_a_reader_finds_damaged_is_made_again_within_half_a_minute() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     // The collector begins a scrub when it starts. A late one would find the damage, too.
     let waited = until("the first scrub has ended", PATIENCE, || {
         let position = fs::read(cluster.data("gc0").join("scrub.json")).unwrap_or_default();
@@ -97,7 +97,7 @@ fn what_a_reader_finds_damaged_is_made_again_within_half_a_minute() -> Result<()
 
 #[test]
 fn drained_and_rotten_blocks_are_made_again() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     write_files(&cluster, "f")?;
 
     // Placement is random, and now and then leaves a domain empty. So the fullest ones are chosen.

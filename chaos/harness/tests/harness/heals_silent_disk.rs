@@ -18,10 +18,7 @@ pub fn json(cluster: &TestCluster, args: &[&str]) -> Result<Value> {
 
 #[test]
 fn a_quiet_cluster_rebuilds_the_blocks_of_a_silent_disk() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions {
-        args: &["--meta-replicas=1"],
-        ..ClusterOptions::default()
-    })?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     write_files(&cluster, "files")?;
     cluster.eggsrun(&["kill", "gc0"])?.ok()?;
     let _collector = ImpatientCollector::start(&cluster, 0)?;

@@ -19,7 +19,7 @@ const IN_FLIGHT: usize = 128;
 
 #[test]
 fn a_file_of_several_gigabytes_and_a_directory_of_many_entries() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     large_file(&cluster)?;
     let runtime = tokio::runtime::Runtime::new().context("start a runtime")?;
     runtime.block_on(create_entries(&cluster))?;

@@ -85,7 +85,7 @@ fn attacks() -> Vec<Vec<u8>> {
 
 #[test]
 fn garbage_on_every_port_changes_nothing() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let content = SeededContent {
         seed: 1,
         bytes: 2_000_000,

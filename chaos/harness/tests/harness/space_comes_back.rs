@@ -14,7 +14,7 @@ const BOUND: Duration = Duration::from_secs(240);
 
 #[test]
 fn removing_a_tree_frees_every_block() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let tree = cluster.mount().join("tree");
     for dir in ["", "a", "a/b", "c"] {
         fs::create_dir(tree.join(dir)).context("make a directory")?;
@@ -73,7 +73,7 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
 
 #[test]
 fn the_content_of_a_killed_writer_is_collected_like_an_old_version() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let line = "python3 -c \"import os; f = open('half', 'wb', 0); f.write(b'x' * 30000000); os.kill(os.getpid(), 9)\"";
     let finished = cluster.shell("bash", line)?;
     assert!(!finished.status.success());

@@ -81,7 +81,7 @@ fn give_a_volume(cluster: &TestCluster, disk: &Path) -> Result<Option<Ext4Volume
 
 #[test]
 fn a_disk_that_dies_costs_nothing_but_itself() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let restart = || -> Result<()> {
         cluster.eggsrun(&["kill", PROCESS])?.ok()?;
         cluster.eggsrun(&["start", PROCESS])?.ok()?;

@@ -5,7 +5,7 @@ use eggs_harness::{ClusterOptions, TestCluster, check_files, write_files};
 
 #[test]
 fn four_lost_failure_domains_lose_nothing() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     write_files(&cluster, "before")?;
     for victim in ["blocks1", "blocks5", "blocks8", "blocks15"] {
         cluster.eggsrun(&["kill", victim])?.ok()?;

@@ -114,10 +114,7 @@ fn leadership_is_handed_over_and_strangers_may_not_ask() -> Result<()> {
 /// Nobody else has what a registry of one knew.
 #[test]
 fn a_registry_of_one_that_lost_its_disk_is_founded_anew_only_if_told() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions {
-        args: &["--meta-replicas=1"],
-        ..ClusterOptions::default()
-    })?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let kept = cluster.mount().join("kept");
     fs::write(&kept, vec![7; 300_000]).context("write a file")?;
     destroy(&cluster, "shuckle0")?;

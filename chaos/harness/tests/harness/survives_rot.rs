@@ -10,7 +10,7 @@ use eggs_rpc::Encryption;
 fn a_flipped_bit_in_each_block_file_of_a_domain_is_decoded_away() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
         encryption: Some(Encryption::Required),
-        ..ClusterOptions::default()
+        ..ClusterOptions::one_replica()
     })?;
     let contents = [(30_000, 1), (700_000, 2), (7_000_000, 3)]
         .map(|(bytes, seed)| SeededContent { seed, bytes });

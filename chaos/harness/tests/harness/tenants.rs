@@ -18,10 +18,7 @@ const FILE_BYTES: usize = 20 << 20;
 
 #[test]
 fn identities_keep_to_their_limits_and_leave_a_trail() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions {
-        args: &["--meta-replicas=1"],
-        ..ClusterOptions::default()
-    })?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let (slow, free) = (cluster.tenant("slow")?, cluster.tenant("free")?);
     fs::create_dir(cluster.mount().join("slow/below"))?;
     for name in ["slow/file", "slow/below/file", "free/file"] {

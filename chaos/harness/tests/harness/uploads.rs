@@ -11,7 +11,7 @@ const BYTES: usize = 7_000_000;
 
 #[test]
 fn an_upload_continues_with_its_parts_unless_the_source_has_changed() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let local = cluster.scratch()?.join("large");
     let content = |seed| SeededContent { seed, bytes: BYTES }.make();
     let (dir, source) = (cluster.mount().join("d"), local.display().to_string());

@@ -72,6 +72,7 @@ fn move_everything(cluster: &mut HandCluster, old: &BTreeSet<String>) -> Result<
     }
     shell(cluster, "umount /mnt/eggsfs")?;
     shell(cluster, "eggscli policy set /aged hdd --after 1s")?;
+    cluster.start("gc0", "")?; // after a slow search for old files, it would rest for minutes
     for scheme in ["3+1", "2+1"] {
         shell(
             cluster,
@@ -121,13 +122,11 @@ fn drain_the_last_host(cluster: &mut HandCluster) -> Result<()> {
 }
 
 fn start_an_empty_cluster(cluster: &mut HandCluster) -> Result<()> {
-    (1..3).for_each(|host| cluster.kill_host(host));
+    cluster.kill(&["blocks1", "blocks2"]);
     cluster.follow(PAGE.section("1. Stop the cluster")?, &[0])?;
-    cluster.follow(PAGE.section("2. Start an empty registry")?, &[0, 1, 2])?;
-    for host in 1..3 {
-        for kind in ["shard", "cdc", "blocks"] {
-            cluster.start(&format!("{kind}{host}"), "")?;
-        }
+    cluster.follow(PAGE.section("2. Start an empty registry")?, &[0])?;
+    for name in ["blocks1", "blocks2"] {
+        cluster.start(name, "")?;
     }
     cluster.follow(PAGE.section("3. Start the other servers")?, &[0])?;
     eventually(BOUND, || {
@@ -142,8 +141,8 @@ fn start_an_empty_cluster(cluster: &mut HandCluster) -> Result<()> {
 
 #[test]
 fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()> {
-    crate::by_hand::hosts()?.with_logs(|cluster| {
-        let eager = "--balance-every-s 1 --interval-ms 200 --heal-interval-ms 200";
+    crate::by_hand::storage_hosts()?.with_logs(|cluster| {
+        let eager = "--balance-every-s 1 --interval-ms 1000 --heal-interval-ms 3000";
         cluster.set_options("gc", eager);
         cluster.start_all(4, "20M=1+2")?;
         let old = fill(cluster)?;
