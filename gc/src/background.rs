@@ -1,10 +1,11 @@
 //! The background loops besides collection: they heal, balance and scrub.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use eggs_client::Client;
-use eggs_proto::damage::DataNews;
-use eggs_proto::{Feature, ShardId};
+use eggs_proto::damage::{DataNews, EXAMPLES_MAX};
+use eggs_proto::{Feature, NodeId, ShardId};
 
 use crate::Args;
 use crate::ageing::AgeingRound;
@@ -21,6 +22,8 @@ use crate::scrub::{ScrubPosition, ScrubStats, bytes_from, scrub_batch};
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// A block server is unreachable after so long without an answer. A dead one is stale before that.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
 /// After this time, the plan of a round of balancing is too old.
 const BALANCE_ROUND_MAX: Duration = Duration::from_secs(3600);
 
@@ -77,6 +80,7 @@ pub(crate) async fn heal_reported_loop(
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let interval = Duration::from_millis(args.report_interval_ms);
     let (began, mut attempts) = (Instant::now(), RecentAttempts::default());
+    let mut silent_since: BTreeMap<NodeId, Instant> = BTreeMap::new();
     loop {
         let asked = Instant::now();
         let stats = reported::round(&healer, &mut attempts, began.elapsed()).await;
@@ -87,9 +91,31 @@ pub(crate) async fn heal_reported_loop(
             let failure = stats.healed.failure.as_deref().unwrap_or("none");
             tracing::info!(damaged, healed, failure, "looked at what readers reported");
         }
+        silent_since.retain(|node, _| stats.unreachable.contains(node));
+        let mut nodes = stats.unreachable;
+        nodes.retain(|node| {
+            let since = *silent_since.entry(*node).or_insert(asked);
+            asked.duration_since(since) >= UNREACHABLE_AFTER
+        });
+        report_unreachable(client, nodes).await;
         // A round of a large cluster takes long. It gets an equal pause, so block servers are not
         // asked all the time.
         tokio::time::sleep(interval.max(asked.elapsed())).await;
+    }
+}
+
+/// Tells the registry of block servers that send heartbeats, but no answers.
+async fn report_unreachable(client: &Client, mut nodes: BTreeSet<NodeId>) {
+    // A retired server keeps its disks in the map, and never answers.
+    let map = client.map();
+    let serving = map.services.iter().filter(|info| info.state.takes_reads());
+    let serving: BTreeSet<NodeId> = serving.map(|info| info.node).collect();
+    nodes.retain(|node| serving.contains(node));
+    if !nodes.is_empty() {
+        let news = DataNews::Unreachable(nodes.into_iter().take(EXAMPLES_MAX).collect());
+        if let Err(error) = client.report_data(news).await {
+            tracing::debug!(%error, "the registry was not told of unreachable servers");
+        }
     }
 }
 

@@ -134,7 +134,7 @@ impl Cluster for RemoteCluster {
         shard: ShardId,
         forwards: &[ExtentForward],
     ) -> Result<(), ClientError> {
-        forwards::store(&self.client, (shard.0.into(), forwards::COPIES), forwards).await
+        forwards::store(&self.client, shard, forwards).await
     }
 
     async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure {

@@ -31,6 +31,8 @@ use crate::position_file::PositionFile;
 pub(crate) const CONVERT_MB_PER_S: u64 = 200;
 /// Time between two questions for the requests.
 const ASK_EVERY: Duration = Duration::from_secs(2);
+/// A client may use old policies for so long. An operator often changes them just before a request.
+const POLICY_DELAY: Duration = Duration::from_secs(2);
 /// Time between two saves of the position.
 const SAVE_EVERY: Duration = Duration::from_secs(10);
 /// Extents of one file that are converted at the same time.
@@ -93,6 +95,12 @@ async fn ask_loop(client: &Client, requests: &watch::Sender<ConversionRequests>)
     loop {
         match client.registry(RegistryRequest::Settings).await {
             Ok(ClusterSettings { conversions, .. }) => {
+                let is_new = |(scope, request): (&ConversionScope, &ConversionRequest)| {
+                    requests.borrow().get(scope).map(|old| old.requested) != Some(request.requested)
+                };
+                if conversions.iter().any(is_new) {
+                    tokio::time::sleep(POLICY_DELAY).await;
+                }
                 if *requests.borrow() != conversions {
                     requests.send_replace(conversions);
                 }

@@ -1,44 +1,48 @@
-//! Stores forwards on disks, and keeps them there when disks leave (ADR 70).
+//! Stores forwards on disks, and restores their copies when disks leave or die (ADR 70).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::forward::{ExtentForward, forward_disks};
-use eggs_proto::{BlockServiceId, ServiceState, ShardId};
+use eggs_proto::image::PieceId;
+use eggs_proto::{BlockServiceId, BlockServiceInfo, ClusterMap, ServiceState, ShardId, encode};
 use futures::future::join_all;
 
+use crate::Args;
 use crate::cluster::{Cluster, RemoteCluster};
 
 /// Disks that get each forward. They survive as many losses as the default schemes.
-pub(crate) const COPIES: usize = 5;
-/// Disks that take over the forwards of one that leaves.
-const HEIRS: usize = 2;
+const COPIES: usize = 5;
 /// Fewest copies with which the work goes on, if the cluster has so many disks.
 const COPIES_MIN: usize = 2;
 /// Most disks that one attempt asks.
 const DISKS_MAX: usize = 16;
-/// Most forwards in one request of a hand-over. With inline bytes, they still fit into a frame.
-const HAND_OVER_FORWARDS: usize = 200;
+/// Most forwards in one request of a renewal. With inline bytes, they still fit into a frame.
+const REQUEST_FORWARDS_MAX: usize = 200;
+/// Most forwards whose copies are counted at once. They take about 600 MB of memory.
+const CENSUS_FORWARDS_MAX: usize = 4_000_000;
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// Longest pause before a renewal is repeated, while a disk fails.
+const RETRY_MAX: Duration = Duration::from_secs(3600);
 
-/// Stores forwards on up to `copies` disks. `key` chooses them.
+/// Stores forwards of a shard on up to [`COPIES`] disks.
 pub(crate) async fn store(
     client: &Client,
-    (key, copies): (u64, usize),
+    shard: ShardId,
     forwards: &[ExtentForward],
 ) -> Result<(), ClientError> {
-    let disks = forward_disks(&client.map(), key);
+    let disks = forward_disks(&client.map(), shard.0.into());
     let needed = disks.len().clamp(1, COPIES_MIN);
     let (mut left, mut stored) = (disks.into_iter().take(DISKS_MAX), 0);
     let mut failure = ClientError::Unreachable {
         what: "a disk for forwards".into(),
         cause: "no disk is in service".into(),
     };
-    while stored < copies && left.len() > 0 {
-        let writes = left.by_ref().take(copies - stored).map(|service| {
+    while stored < COPIES && left.len() > 0 {
+        let writes = left.by_ref().take(COPIES - stored).map(|service| {
             let forwards = forwards.to_vec();
             let request = BlockRequest::StoreForwards { service, forwards };
             client.block_request(service, request, Bytes::new())
@@ -57,31 +61,101 @@ pub(crate) async fn store(
     }
 }
 
-/// Copies the forwards of each drained disk to others. After a restart it does so again, which
-/// only costs space.
-pub(crate) async fn hand_over_loop(client: &Client, cluster: &RemoteCluster) {
-    let mut done = BTreeSet::new();
+/// Restores the copies of all forwards whenever a disk is drained or has died. The collector of
+/// shard 0 does so.
+pub(crate) async fn renew_loop(client: &Client, cluster: &RemoteCluster, args: &Args) {
+    let (mut done, mut pause) = (BTreeSet::new(), LOOK_EVERY);
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(pause).await;
         let map = client.map();
-        let disks = map.services.iter();
-        let leaving = disks.filter(|info| info.state == ServiceState::Decommissioned);
-        let leaving: BTreeSet<_> = leaving.map(|info| info.service).collect();
-        done.retain(|service| leaving.contains(service));
-        for service in leaving {
-            let is_mine = cluster.is_mine(ShardId(service.0.to_le_bytes()[0]));
-            if !is_mine || done.contains(&service) || !cluster.may_answer(service) {
-                continue;
-            }
-            match hand_over(client, service).await {
-                Ok(()) => drop(done.insert(service)),
-                Err(error) => tracing::debug!(%service, %error, "forwards are handed over later"),
+        let is_gone = |info: &&BlockServiceInfo| match info.state {
+            ServiceState::Active | ServiceState::NoRead | ServiceState::NoWrite => false,
+            ServiceState::Stale => map.time.ms_since(info.last_seen) / 1000 >= args.heal_after_s,
+            ServiceState::Decommissioned => true,
+        };
+        let gone = map.services.iter().filter(is_gone);
+        let gone: BTreeSet<_> = gone.map(|info| info.service).collect();
+        done.retain(|service| gone.contains(service));
+        if done == gone || !cluster.is_mine(ShardId(0)) {
+            pause = LOOK_EVERY;
+            continue;
+        }
+        let disks = map.services.iter().map(|info| info.service);
+        let sources: Vec<_> = disks.filter(|disk| cluster.may_answer(*disk)).collect();
+        match renew(client, &map, &sources).await {
+            Ok(()) => (done, pause) = (gone, LOOK_EVERY),
+            Err(error) => {
+                tracing::debug!(%error, "some forwards get their copies later");
+                pause = RETRY_MAX.min(2 * pause);
             }
         }
     }
 }
 
-async fn hand_over(client: &Client, service: BlockServiceId) -> Result<(), ClientError> {
+/// Counts the copies of each forward, and adds those that are missing. A disk that fails does not
+/// delay the others.
+async fn renew(
+    client: &Client,
+    map: &ClusterMap,
+    sources: &[BlockServiceId],
+) -> Result<(), ClientError> {
+    let (mut census, mut outcome) = (ForwardCensus::default(), Ok(()));
+    loop {
+        let mut staying = BTreeSet::new();
+        for &service in sources {
+            let state = map.service(service).map(|info| info.state);
+            let holder = (state != Some(ServiceState::Decommissioned)).then_some(service);
+            let count = async |forwards: Vec<ExtentForward>| {
+                for forward in &forwards {
+                    census.count(forward, holder, CENSUS_FORWARDS_MAX);
+                }
+            };
+            match read_log(client, service, count).await {
+                Ok(()) => staying.extend(holder),
+                Err(error) => outcome = Err(error),
+            }
+        }
+        let next = census.end(CENSUS_FORWARDS_MAX);
+        let best = |shard: ShardId| -> Vec<BlockServiceId> {
+            let disks = forward_disks(map, shard.0.into()).into_iter();
+            let disks = disks.filter(|disk| staying.contains(disk));
+            disks.take(COPIES).collect()
+        };
+        let best: BTreeMap<_, _> = ShardId::all().map(|shard| (shard, best(shard))).collect();
+        for &source in sources {
+            if census.holders.is_empty() {
+                break;
+            }
+            let copy = async |forwards: Vec<ExtentForward>| {
+                for (service, all) in census.take_missing(&forwards, &best) {
+                    for part in all.chunks(REQUEST_FORWARDS_MAX) {
+                        let forwards = part.to_vec();
+                        let request = BlockRequest::StoreForwards { service, forwards };
+                        let stored = client.block_request(service, request, Bytes::new());
+                        if let Err(error) = stored.await {
+                            outcome = Err(error);
+                            break;
+                        }
+                    }
+                }
+            };
+            if let Err(error) = read_log(client, source, copy).await {
+                outcome = Err(error);
+            }
+        }
+        match next {
+            Some(next) => census = next,
+            None => return outcome,
+        }
+    }
+}
+
+/// Passes the forwards of a disk to `visit`, file by file.
+async fn read_log(
+    client: &Client,
+    service: BlockServiceId,
+    mut visit: impl AsyncFnMut(Vec<ExtentForward>),
+) -> Result<(), ClientError> {
     let mut position = Some(0);
     while let Some(from) = position {
         let request = BlockRequest::ReadForwards { service, from };
@@ -90,10 +164,102 @@ async fn hand_over(client: &Client, service: BlockServiceId) -> Result<(), Clien
             let what = format!("block service {service}");
             return Err(ClientError::Protocol { what });
         };
-        for part in forwards.chunks(HAND_OVER_FORWARDS) {
-            store(client, (service.0, HEIRS), part).await?;
-        }
+        visit(forwards).await;
         position = next;
     }
     Ok(())
+}
+
+/// The disks that have each forward. One census covers as many hashes as fit into memory.
+#[derive(Debug, Default)]
+struct ForwardCensus {
+    /// An earlier census has covered the hashes up to this one.
+    after: Option<PieceId>,
+    holders: BTreeMap<PieceId, Vec<BlockServiceId>>,
+}
+
+impl ForwardCensus {
+    /// Counts a copy. One on a disk that leaves has no `holder`.
+    fn count(&mut self, forward: &ExtentForward, holder: Option<BlockServiceId>, limit: usize) {
+        let hash = PieceId::of(&encode(forward));
+        if Some(hash) > self.after {
+            let holders = self.holders.entry(hash).or_default();
+            let holder = holder.filter(|disk| !holders.contains(disk));
+            holders.extend(holder);
+        }
+        if self.holders.len() > limit {
+            self.holders.pop_last();
+        }
+    }
+
+    /// Keeps only the forwards that lack copies. Returns the next census if this one is full.
+    fn end(&mut self, limit: usize) -> Option<Self> {
+        let next = (self.holders.len() == limit).then(|| Self {
+            after: self.holders.keys().next_back().copied(),
+            holders: BTreeMap::new(),
+        });
+        self.holders.retain(|_, holders| holders.len() < COPIES);
+        next
+    }
+
+    /// Which of these forwards the best disks of their shards lack. Returns each forward once.
+    fn take_missing(
+        &mut self,
+        forwards: &[ExtentForward],
+        best: &BTreeMap<ShardId, Vec<BlockServiceId>>,
+    ) -> BTreeMap<BlockServiceId, Vec<ExtentForward>> {
+        let mut missing: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for forward in forwards {
+            if let Some(holders) = self.holders.remove(&PieceId::of(&encode(forward)))
+                && let Some(disks) = forward.files.first().and_then(|id| best.get(&id.shard()))
+            {
+                for disk in disks.iter().filter(|disk| !holders.contains(disk)) {
+                    missing.entry(*disk).or_default().push(forward.clone());
+                }
+            }
+        }
+        missing
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::forward::{ExtentFingerprint, ForwardCause, ForwardTarget};
+    use eggs_proto::{ExtentLayout, InodeId, Scheme};
+
+    use super::*;
+
+    #[test]
+    fn a_census_adds_each_missing_copy_once_whatever_its_memory() {
+        let layout = ExtentLayout::for_size(4096, Scheme { data: 1, parity: 2 }, 1 << 20);
+        let forward = |start| ExtentForward {
+            files: vec![InodeId::ROOT],
+            cause: ForwardCause::Conversion,
+            from: ExtentFingerprint::of(layout, &[]),
+            start,
+            size: 1,
+            to: ForwardTarget::Hole,
+        };
+        // Forward N is on the disks 1 to N, twice on each, and on a disk that leaves.
+        let forwards: Vec<_> = (0..=5).map(forward).collect();
+        let disks = (1..=5).map(BlockServiceId).collect();
+        let best = BTreeMap::from([(InodeId::ROOT.shard(), disks)]);
+        for limit in [1, 4, 6, 100] {
+            let (mut next, mut added) = (Some(ForwardCensus::default()), [0; 6]);
+            while let Some(mut census) = next {
+                for forward in forwards.iter().chain(&forwards) {
+                    census.count(forward, None, limit);
+                    for disk in 1..=forward.start {
+                        census.count(forward, Some(BlockServiceId(disk)), limit);
+                    }
+                }
+                next = census.end(limit);
+                for (disk, copies) in census.take_missing(&forwards, &best) {
+                    added[disk.0 as usize] += copies.len();
+                }
+                assert!(census.take_missing(&forwards, &best).is_empty());
+            }
+            assert_eq!(added, [0, 1, 2, 3, 4, 5], "{limit}");
+        }
+    }
 }

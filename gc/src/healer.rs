@@ -19,6 +19,8 @@ use crate::planning::{HealTraffic, RepairShare, blocks_of, is_shard_of};
 
 /// Timeout of a request, long enough to read and write whole blocks.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for the list of damage. One server that does not answer delays the lists of all.
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interface of healing to the cluster.
 pub trait HealCluster {
@@ -60,6 +62,14 @@ pub(crate) trait ScrubCluster: HealCluster {
 
     /// Records the results of checks in the metadata.
     fn mark(&self, marks: MarkBlocks) -> impl Future<Output = Result<(), ClientError>>;
+
+    /// See [`Client::report_if_absent`].
+    fn report_if_absent(
+        &self,
+        _block: &ExtentBlock,
+    ) -> impl Future<Output = Result<(), ClientError>> {
+        std::future::ready(Ok(()))
+    }
 
     /// Returns false while the operator has paused this work. Damage is then only marked.
     fn may_heal(&self) -> bool {
@@ -146,6 +156,10 @@ impl ScrubCluster for RemoteHealCluster<'_> {
         self.client.shard_change(marks.file.shard(), marks).await
     }
 
+    async fn report_if_absent(&self, block: &ExtentBlock) -> Result<(), ClientError> {
+        self.client.report_if_absent(block).await
+    }
+
     fn may_heal(&self) -> bool {
         !self.work.is_paused()
     }
@@ -166,6 +180,7 @@ impl ScrubCluster for RemoteHealCluster<'_> {
         let request = BlockRequest::Damaged { service };
         match self
             .client
+            .with_timeout(LIST_TIMEOUT)
             .block_request(service, request, Bytes::new())
             .await?
         {

@@ -3,7 +3,7 @@
 //! **Invariant:** a report is only a hint. The collector heals a block only if it belongs to a
 //! linked file or a draft on the reporting service, and if a further check finds it damaged.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::AddAssign;
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ pub(crate) struct ReportStats {
     pub damaged: u64,
     /// Statistics of their healing.
     pub healed: HealStats,
+    /// The block servers that gave no answer.
+    pub unreachable: BTreeSet<NodeId>,
 }
 
 impl AddAssign for ReportStats {
@@ -47,25 +49,31 @@ pub(crate) async fn round(
     now: Duration,
 ) -> ReportStats {
     let asked = one_service_of_each_process(&healer.map());
-    let answers = stream::iter(asked)
-        .map(|service| healer.damaged(service))
+    let mut answers = stream::iter(asked)
+        .map(|(node, service)| async move { (node, healer.damaged(service).await) })
         .buffer_unordered(ASKED_AT_ONCE);
-    // A server that does not answer is asked again in the next round.
-    let told = answers.filter_map(|answer| async { answer.ok() });
-    let mut reported: Vec<DamagedBlock> = told.collect::<Vec<_>>().await.concat();
+    let (mut stats, mut reported) = (ReportStats::default(), Vec::<DamagedBlock>::new());
+    while let Some((node, answer)) = answers.next().await {
+        match answer {
+            Ok(blocks) => reported.extend(blocks),
+            Err(ClientError::Unreachable { .. } | ClientError::Deadline { .. }) => {
+                stats.unreachable.insert(node);
+            }
+            Err(_) => {} // the next round asks again
+        }
+    }
     reported.retain(|block| healer.is_mine(block.file.shard()));
     let due = attempts.due(&reported, now);
     let mut healing = stream::iter(&due)
         .map(|extent| heal_reported(healer, extent))
         .buffer_unordered(PARALLEL);
-    let mut stats = ReportStats::default();
     while let Some(part) = healing.next().await {
         stats += part;
     }
     stats
 }
 
-fn one_service_of_each_process(map: &ClusterMap) -> Vec<BlockServiceId> {
+fn one_service_of_each_process(map: &ClusterMap) -> BTreeMap<NodeId, BlockServiceId> {
     let mut chosen: BTreeMap<NodeId, BlockServiceId> = BTreeMap::new();
     for info in &map.services {
         match info.state {
@@ -78,7 +86,7 @@ fn one_service_of_each_process(map: &ClusterMap) -> Vec<BlockServiceId> {
             ServiceState::Stale => {}
         }
     }
-    chosen.into_values().collect()
+    chosen
 }
 
 async fn heal_reported(healer: &impl ScrubCluster, reported: &ReportedExtent) -> ReportStats {
@@ -130,7 +138,14 @@ pub(crate) async fn heal_damaged(
     stats.damaged = damaged.len() as u64;
     if let Some(marks) = marks_for(file, offset, &checked) {
         tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; healing them");
-        match healer.mark(marks).await {
+        let marked = async {
+            healer.mark(marks).await?;
+            for (block, _) in checked.iter().filter(|one| is_damaged(one)) {
+                healer.report_if_absent(block).await?;
+            }
+            Ok::<(), ClientError>(())
+        };
+        match marked.await {
             // The file is being written, or has changed.
             Ok(()) | Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)) => {}
             Err(error) => stats.healed.fail(error),

@@ -21,7 +21,7 @@ use crate::cluster::RemoteCluster;
 use crate::control::{WorkControl, WorkControls};
 use crate::convert::convert_loop;
 use crate::drafts::draft_loop;
-use crate::forwards::hand_over_loop;
+use crate::forwards::renew_loop;
 use crate::metrics::{GcMetrics, timestamp};
 use crate::pass::{self, PassMemory, PassResult};
 use crate::planning::PassSchedule;
@@ -83,7 +83,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
             all.report_loop(&client, node, &table),
             collect.run(async || collect_loop(&remote, pace, collect, &table).await),
             draft_loop(&remote),
-            hand_over_loop(&client, &remote),
+            Box::pin(renew_loop(&client, &remote, &args)),
             convert.run(async || convert_loop(&client, &args, convert).await),
             repair.run(async || heal_loop(&client, &args, repair, &table, &wakeups).await),
             // Damage is marked and counted also while repair is paused.

@@ -36,12 +36,12 @@ groups:
           advice: Its last lines say what to do; see [Damaged files](damaged-files.md).
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsfilesendangered
       - alert: EggsfsDisksSilent
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="BLOCK_SERVICE_STALE"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"BLOCK_SERVICE_STALE|SERVER_UNREACHABLE"}) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: The registry has heard nothing of some disks for ten minutes.
-          cause: A host, its network or its `eggsblocks` is down, or a disk was taken away.
+          cause: A host, its network or its `eggsblocks` is down or cannot be reached, or a disk was taken away.
           effect: Files have less redundancy, and the collector begins to rebuild their blocks elsewhere.
           command: eggscli status
           advice: Start the process that it names. If a disk will not return, follow [Disks](disks.md).
@@ -333,15 +333,15 @@ groups:
           advice: Type it on the host of the process that the label `node` names.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsprocessrestarts
       - alert: EggsfsClockSkew
-        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code="CLOCK_SKEW"}) > 0
+        expr: max by (cluster) (cluster_code:eggs_finding_severity:max{code=~"CLOCK_SKEW|DATES_IN_FUTURE"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The clock of a server differs by more than ten seconds from the date of the cluster.
+          summary: The clock of a server differs by more than ten seconds from the date of the cluster, or that date has stepped back.
           cause: NTP does not run on its host, or on most hosts of the registry.
           effect: The server uses the date of the cluster. Mounts on its host give files wrong dates.
           command: eggscli clock status
-          advice: It names the processes. [Correct the clocks](clocks.md) of their hosts.
+          advice: It names the processes. [Correct their clocks](clocks.md). If all agree, type `eggscli clock repair`.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsclockskew
       - alert: EggsfsClockWrong
         expr: abs(eggs_process_clock_seconds - timestamp(eggs_process_clock_seconds)) > 10

@@ -274,6 +274,8 @@ def backup_old(cluster):
     cluster.set_faults(*REGISTRIES, clock_ns=3 * 86400 * 10**9)
     yield
     cluster.set_faults(*REGISTRIES)
+    wait_for('the step back', lambda: 'code="DATES_IN_FUTURE"} 1' in registry_metrics('shuckle0'))
+    cluster.cli('clock', 'repair', '--apply')
 
 
 @fires('ProcessRestarts')

@@ -19,8 +19,11 @@ use std::time::{Duration, Instant};
 use eggs_proto::{BlockId, InodeId};
 use parking_lot::Mutex;
 
-/// Most damaged blocks of a disk. Further ones wait until some are healed.
+/// Most damaged blocks of a disk. Further ones wait until some are healed or fetched.
 const DAMAGED_MAX: usize = 64;
+/// Damage of this age makes room for new reports. The collector has marked it in the metadata by
+/// then, and a block that cannot be healed is never erased.
+const FETCHED: Duration = Duration::from_secs(20);
 /// Most owners of one block. With a single one, a false report could hide the true owner.
 const PLACES_MAX: usize = 4;
 /// Most blocks with a running or pending check.
@@ -101,6 +104,10 @@ impl DamageReports {
             return ReportDecision::Known;
         }
         let checking = state.checking.len();
+        if state.damaged.len() + checking >= DAMAGED_MAX {
+            let is_new = |known: &KnownDamage| now.saturating_duration_since(known.since) < FETCHED;
+            state.damaged.retain(|_, known| is_new(known));
+        }
         if checking >= CHECKS_MAX || state.damaged.len() + checking >= DAMAGED_MAX {
             return ReportDecision::TooMany;
         }
@@ -271,5 +278,15 @@ mod tests {
             look(&damage, block, now).found(CheckResult::Intact, now);
         }
         assert!(damage.0.lock().resting.len() <= RESTING_MAX);
+    }
+
+    #[test]
+    fn blocks_that_cannot_be_healed_make_room_for_new_reports() {
+        let (damage, now) = (DamageReports::default(), Instant::now());
+        for block in 0..DAMAGED_MAX as u64 {
+            look(&damage, block, now).found(CheckResult::Damaged, now);
+        }
+        let decision = damage.receive(BlockId(1000), owner(0), now + FETCHED);
+        assert!(matches!(decision, ReportDecision::Check(_)));
     }
 }

@@ -1,5 +1,6 @@
 //! Verifies a block on the disk: every page, the whole content, and the footer.
 
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt as _;
 
 use eggs_proto::block::BlockRefusal;
@@ -27,10 +28,12 @@ pub struct BlockSummary {
 
 impl Disk {
     /// Reads and verifies a whole block. Refuses with `Damaged` if a checksum or length is wrong,
-    /// and with `Unreadable` if the disk reports a read error.
+    /// and with `Unreadable` if the disk reports a read error, or denies access to the file.
     pub fn check(&self, block: BlockId) -> Result<BlockSummary, StoreError> {
         self.check_file(block).map_err(|error| match &error {
-            StoreError::Io { source, .. } if is_medium_error(source) => {
+            StoreError::Io { source, .. }
+                if is_medium_error(source) || source.kind() == ErrorKind::PermissionDenied =>
+            {
                 BlockRefusal::Unreadable.into()
             }
             StoreError::Io { .. }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_cluster::ExpiringMap;
 use eggs_proto::block::{BlockRefusal, BlockRequest};
-use eggs_proto::{BlockId, BlockServiceId, ExtentBlock, InodeId};
+use eggs_proto::{BlockId, BlockServiceId, BlockState, ExtentBlock, InodeId};
 use tokio::sync::Semaphore;
 
 use crate::client::Inner;
@@ -86,6 +86,9 @@ pub(crate) const fn blames_block(refusal: &BlockRefusal) -> bool {
 impl Inner {
     /// Reports a bad block in the background. Its service checks it soon and has it healed.
     pub(crate) fn report(&self, place: ExtentPosition, block: &ExtentBlock) {
+        if block.state == BlockState::Damaged {
+            return; // the shard has it already
+        }
         let (service, block) = (block.service, block.block);
         let known = (service, block);
         let reports = &self.reports;

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
+use eggs_cluster::Confirmation;
 use eggs_proto::registry::Succession;
 use eggs_proto::{NodeId, Time};
 use eggs_raft::lost_store;
@@ -11,6 +12,8 @@ use crate::{HostError, LabelError, NameBinding, ReplicaHost};
 
 /// Timeout of a request to the registry.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// A start after a restore waits this long for a registry that is down.
+const ERA_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time between requests for a new name; each one is a log entry of the registry.
 const PAUSE: Duration = Duration::from_secs(1);
 /// How long the process waits for its new name. After that it ends with the reason, and its
@@ -56,6 +59,23 @@ impl ReplicaHost {
         })?)
     }
 
+    /// Refuses a directory from before a restore, whose name a new one has got. Its replicas have
+    /// longer logs than the restored ones, so they must not vote even for a moment.
+    pub(crate) async fn refuse_if_of_earlier_era(&self) -> Result<(), HostError> {
+        let has_eras = self.recovery.gate().record().newest.era > 0;
+        let has_store = self.directory.path.join(lost_store::STORE).exists();
+        // An older copy casts no vote, and may have asked for its next name already.
+        if self.is_alone || !has_eras || !has_store || self.is_marked_as_reset() {
+            return Ok(());
+        }
+        let (node, incarnation) = (self.identity.node, self.identity.incarnation);
+        match self.cluster.confirm(node, incarnation, ERA_TIMEOUT).await {
+            Ok(Confirmation::Replaced) => Err(HostError::NameTaken(node)),
+            // Replicas also have to start without a registry. The process asks again later.
+            Ok(Confirmation::Acts | Confirmation::Unknown) | Err(_) => Ok(()),
+        }
+    }
+
     /// Handles a new directory whose name belongs to another one.
     pub async fn replace_directory(&mut self) -> Result<(), HostError> {
         let node = self.identity.node;
@@ -70,7 +90,16 @@ impl ReplicaHost {
     /// after a grace period.
     pub async fn check_store(&mut self) -> Result<(), HostError> {
         if self.identity.given_up.is_some() {
-            return self.succeed().await;
+            if !self.trusted_file().exists() {
+                tracing::warn!(
+                    node = %self.identity.node,
+                    "has given up its store, and is rebuilt from the other replicas. If none is left, type `touch {}` and \
+                     start this process again", self.trusted_file().display()
+                );
+                return self.succeed().await;
+            }
+            self.identity.given_up = None;
+            self.directory.keep(&self.identity)?;
         }
         if !lost_store::is_gone(&self.directory.path) {
             return Ok(());

@@ -270,7 +270,7 @@ impl DataDirectory {
         write().map_err(|source| failed("write to", &self.path, source))
     }
 
-    /// Marks the store as lost or damaged. No later start opens it, even if it looks intact.
+    /// Marks the store as lost or damaged. Only an operator can make a later start open it.
     pub fn give_up(&self, identity: ProcessIdentity) -> Result<ProcessIdentity, LabelError> {
         let given_up = Some(identity.given_up.map_or_else(random, Ok)?);
         let identity = ProcessIdentity {

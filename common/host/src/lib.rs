@@ -21,6 +21,7 @@ mod identity;
 mod label;
 mod levels;
 mod location;
+mod presence;
 mod process;
 mod raft_errors;
 mod rebuild;

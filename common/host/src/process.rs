@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::levels::note_levels;
+use crate::presence::watch_store;
 use crate::rebuild::Rebuild;
 use crate::recovery::{RecoveryAgent, stay_findable};
 use crate::reset::report_replicas;
@@ -65,6 +66,7 @@ impl ReplicaHost {
         self.recovery
             .greet(&self.cluster, self.identity.node)
             .await?;
+        self.refuse_if_of_earlier_era().await?;
         self.refuse_if_copy().await?;
         let node = self.identity.node;
         let started = match self.reset_check().await {
@@ -168,6 +170,8 @@ impl ReplicaHost {
         tasks.spawn(report_space(cluster(), node.id(), space, stop.clone()));
         let reporting = report_replicas(cluster(), node.clone());
         tasks.spawn(stop.clone().run_until_cancelled_owned(reporting));
+        let watching = watch_store(self.directory.path.clone(), node.clone());
+        tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
         if !self.identity.places.is_empty() {
             tasks.spawn(self.clone().rebuild(stop.clone()));
         }

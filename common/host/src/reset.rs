@@ -23,7 +23,8 @@ use crate::{HostError, LabelError, ReplicaHost};
 /// This file in a store makes the process ask for a new name. It holds the incarnation under that
 /// name, or nothing yet.
 const RESET: &str = "reset";
-/// An operator creates this file in a store to start it once although it is an older copy.
+/// An operator creates this file in a store to start it once, although it is an older copy or was
+/// given up.
 const TRUSTED: &str = "trusted";
 /// Timeout of a request to the registry. A start waits this long for a registry that is down.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,14 +38,24 @@ impl ReplicaHost {
         self.directory.path.join(STORE).join(name)
     }
 
+    /// The file with which an operator vouches for the store.
+    pub(crate) fn trusted_file(&self) -> PathBuf {
+        self.in_store(TRUSTED)
+    }
+
+    /// Returns true if the store is known to be an older copy.
+    pub(crate) fn is_marked_as_reset(&self) -> bool {
+        self.in_store(RESET).exists()
+    }
+
     /// How the replicas check their store. `None` if it is known to be an older copy.
     pub(crate) async fn reset_check(&self) -> Option<ResetCheck> {
         let node = self.identity.node;
-        if self.in_store(TRUSTED).exists() {
+        if self.trusted_file().exists() {
             tracing::warn!(%node, "starts with its store even if that is an older copy");
             return Some(ResetCheck::Off);
         }
-        if self.in_store(RESET).exists() {
+        if self.is_marked_as_reset() {
             return None;
         }
         if !is_remembered(node) {
@@ -100,7 +111,7 @@ impl ReplicaHost {
         tracing::warn!(
             node = %self.identity.node,
             "the store was reset to an older copy; it is rebuilt as soon as a majority of the other replicas runs. If no \
-             newer replica is left, type `touch {}` and start this process again", self.in_store(TRUSTED).display()
+             newer replica is left, type `touch {}` and start this process again", self.trusted_file().display()
         );
         // The label keeps the old name until then. And the registry waits for the silence of that
         // name, as for an empty directory, because the original of a copy may still run.

@@ -32,7 +32,7 @@ pub use memory::MemoryStore;
 pub use overlay::{Over, Overlay};
 pub use replies::{REPLIES, REPLY_TABLES};
 pub use row::Row;
-pub use skipped_id::{IdSpace, skipped_id};
+pub use skipped_id::{IdSpace, dated_id, skipped_id};
 pub use store::{Scan, ScanDirection, Store, StoreRead, Table, TableSpec, Visit};
 pub use stored::{Stored, StoredCursor, StoredNumber, decode_command, from_bytes, to_bytes};
 pub use traits::{ApplyContext, Fault, Outcome, PutRow, RestoredRow, StateMachine};

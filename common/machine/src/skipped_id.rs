@@ -22,18 +22,26 @@ pub enum IdSpace {
     Wide,
 }
 
+impl IdSpace {
+    const fn ids_per_ms(self) -> u64 {
+        match self {
+            Self::Narrow => 8,
+            Self::Wide => 8192,
+        }
+    }
+}
+
+/// Returns the id that belongs to a date, if the date is plausible and the id exceeds `next`.
+pub fn dated_id(next: u64, space: IdSpace, date: Time) -> Option<u64> {
+    let ms = Some(date.ms_since(ORIGIN)).filter(|ms| *ms < SPAN_MS)?;
+    Some(ms * space.ids_per_ms()).filter(|id| *id > next)
+}
+
 /// Returns the id with which a group goes on whose counter says `next`.
 pub fn skipped_id(next: u64, space: IdSpace, date: Time) -> u64 {
-    let ids_per_ms = match space {
-        IdSpace::Narrow => 8,
-        IdSpace::Wide => 8192,
-    };
-    let ms = date.ms_since(ORIGIN);
-    if ms < SPAN_MS && ms * ids_per_ms > next {
-        return ms * ids_per_ms;
-    }
-    // This clock or an earlier one is wrong. Two restores still get different gaps.
-    next.saturating_add(GAP + date.0.wrapping_mul(ids_per_ms) % GAP)
+    // If this clock or an earlier one is wrong, two restores still get different gaps.
+    let gap = GAP + date.0.wrapping_mul(space.ids_per_ms()) % GAP;
+    dated_id(next, space, date).unwrap_or(next.saturating_add(gap))
 }
 
 #[cfg(test)]

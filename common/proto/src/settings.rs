@@ -33,7 +33,8 @@ pub struct RateLimits {
 /// How one kind of background work may run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WorkSetting {
-    /// Every pause ends by itself, because a forgotten one would lose data or fill the disks.
+    /// Every pause ends by itself, because a forgotten one would lose data or fill the disks. This
+    /// is observed time of the registry, which no jump of the date moves.
     pub paused_until: Time,
     /// Limit of each collector. `None` leaves it to the options of `eggsgc`.
     pub bytes_per_second: Option<u64>,
@@ -110,8 +111,14 @@ impl ClusterSettings {
         self.limits.get(identity).copied().unwrap_or_default()
     }
 
-    /// Applies a change. Refuses values beyond their limits, and then changes nothing.
-    pub fn apply(&mut self, change: SettingChange, now: Time) -> Result<(), Refusal> {
+    /// Applies a change at a date and an observed time. Refuses values beyond their limits, and
+    /// then changes nothing.
+    pub fn apply(
+        &mut self,
+        change: SettingChange,
+        now: Time,
+        observed_ms: u64,
+    ) -> Result<(), Refusal> {
         let check = |holds: bool, problem| holds.then_some(()).ok_or(Refusal::Invalid(problem));
         let at_least = |rate: Option<u64>, least| {
             check(
@@ -122,7 +129,11 @@ impl ClusterSettings {
         match change {
             SettingChange::Pause { kind, ms } => {
                 check(ms <= PAUSE_MS_MAX, InvalidArgument::Range)?;
-                let until = if ms == 0 { Time(0) } else { now.plus_ms(ms) };
+                let until = if ms == 0 {
+                    Time(0)
+                } else {
+                    Time(observed_ms).plus_ms(ms)
+                };
                 self.work.entry(kind).or_default().paused_until = until;
             }
             SettingChange::Throttle {
@@ -221,7 +232,7 @@ mod tests {
             (report(3, 0..=1), None),
             (report(3, 0..=1), None),
         ]) {
-            settings.apply(change, Time(now)).unwrap();
+            settings.apply(change, Time(now), 0).unwrap();
             let request = settings.conversions.get(&scope);
             assert_eq!(request.map(|request| request.parts_left.len()), left);
         }
@@ -251,7 +262,7 @@ mod tests {
         ] {
             let mut settings = ClusterSettings::default();
             assert!(
-                settings.apply(change.clone(), Time(5)).is_err(),
+                settings.apply(change.clone(), Time(5), 0).is_err(),
                 "{change:?}"
             );
             assert_eq!(settings, ClusterSettings::default());

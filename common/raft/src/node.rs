@@ -20,7 +20,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_machine::Table;
 use eggs_proto::registry::SpaceReport;
-use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, StorePosition};
+use eggs_proto::replicas::{ReplicaReport, StorePosition};
 use eggs_proto::{GroupId, NodeId};
 use parking_lot::Mutex;
 use tokio::task::AbortHandle;
@@ -65,7 +65,7 @@ pub(crate) struct NodeInner {
     pub(crate) digests: Arc<DigestStore>,
     pub(crate) comparisons: Comparisons,
     /// What the watchdog found last.
-    pub(crate) troubles: Mutex<Vec<ReplicaTrouble>>,
+    pub(crate) findings: Mutex<ReplicaReport>,
 }
 
 impl NodeInner {
@@ -124,7 +124,7 @@ impl Node {
         let has_peers = self.shared.monitor.detector().watched().next().is_some();
         ReplicaReport {
             position: self.shared.log.witness.position().filter(|_| has_peers),
-            troubles: self.shared.troubles.lock().clone(),
+            ..self.shared.findings.lock().clone()
         }
     }
 

@@ -112,6 +112,8 @@ pub const USAGE: &[u8] = b"usage";
 pub const RECOUNT: &[u8] = b"recount";
 /// The number of relinked extents, in [`COUNTERS`].
 pub const RELINKS: &[u8] = b"relinks";
+/// The counter of the shard's first block, in [`COUNTERS`].
+pub const FIRST_BLOCK: &[u8] = b"first_block";
 
 /// Key of an inode. It is also the prefix of all rows that belong to the inode.
 pub fn inode(id: InodeId) -> [u8; 8] {

@@ -6,6 +6,7 @@ use axum::Json;
 use axum::extract::State;
 use eggs_client::{FileName, NameKind};
 use eggs_proto::InodeId;
+use eggs_proto::damage::ExtentRisk;
 use serde::Serialize;
 
 use crate::answer::ApiError;
@@ -23,6 +24,10 @@ pub(crate) struct DamagedName {
     /// For people.
     shown: String,
     name_kind: &'static str,
+    /// Of the worst extent.
+    scheme: String,
+    /// The failure domains that this extent can still lose; `null` if it is unreadable.
+    survives_losses: Option<u8>,
 }
 
 /// `GET damaged`: the files that the registry has as examples, unreadable ones first.
@@ -33,16 +38,24 @@ pub(crate) async fn list(
     let (client, _permit) = console.client().await?;
     let files: Vec<InodeId> = client.data_status().await?.examples;
     let names = client.file_names(&files).await?;
-    let names = files.iter().filter_map(|file| names.get(file));
-    let shown = names.flat_map(|names| names.iter().take(NAMES_MAX));
-    Ok(Json(shown.map(describe).collect()))
+    let (facts, mut shown) = (client.disk_facts().await?, Vec::new());
+    for (file, names) in names {
+        if let Some(found) = client.examine_file(file, &facts).await? {
+            let names = names.iter().take(NAMES_MAX);
+            shown.extend(names.map(|name| describe(name, &found.risk)));
+        }
+    }
+    shown.sort_by_key(|name| name.survives_losses);
+    Ok(Json(shown))
 }
 
-fn describe(name: &FileName) -> DamagedName {
+fn describe(name: &FileName, risk: &ExtentRisk) -> DamagedName {
     let is_absolute = name.path.starts_with(b"/");
     DamagedName {
         path: is_absolute.then(|| paths::encode_path(&name.path)),
         shown: paths::show(&name.path),
+        scheme: risk.scheme.to_string(),
+        survives_losses: risk.spare,
         name_kind: match name.kind {
             NameKind::Current => "current",
             NameKind::Draft => "draft",

@@ -8,8 +8,8 @@ use eggs_proto::registry::RegistryReply;
 use eggs_proto::settings::{ClusterSettings, RateLimits};
 use eggs_proto::{CallError, Epoch, Time};
 use eggs_registry_state::{
-    ClusterView, RegistryOutcome, client_identities, health, map_version, service_keys,
-    upgrade_status,
+    ClusterView, RegistryOutcome, client_identities, health, map_version, observed_time,
+    service_keys, upgrade_status,
 };
 
 use crate::remedies::ProcessManager;
@@ -120,20 +120,20 @@ pub(crate) async fn rate_share(
     .await
 }
 
-/// Answers from the settings and the time of the log, on the leader.
+/// Answers from the settings and the observed time, on the leader.
 async fn with_settings(
     replica: &Replica,
     deadline: Instant,
     answer: impl FnOnce(&ClusterSettings, Time) -> RegistryReply,
 ) -> RegistryOutcome {
     linearizable(replica, deadline, |store| {
-        let (epoch, time) = map_version(store)?;
+        let (epoch, _) = map_version(store)?;
         let mut cached = replica.settings.lock().clone();
         if cached.0 != epoch {
             cached = (epoch, eggs_registry_state::settings(store)?.into());
             *replica.settings.lock() = cached.clone();
         }
-        Ok(answer(&cached.1, time))
+        Ok(answer(&cached.1, observed_time(store)?))
     })
     .await
 }

@@ -19,6 +19,7 @@ const REGISTRY_PORT: u16 = 10_001;
 const START: &str = "eggsrun --dir DIR start ";
 const STATUS: &str = "eggsrun --dir DIR status";
 const LOG: &str = "DIR/log/";
+const SPACE: &str = "df -h DIR/";
 const WITHOUT_SYSTEMD_START: &str = "  # without systemd, start it as you did before";
 const WITHOUT_SYSTEMD_LOG: &str = "  # without systemd, read its standard error";
 
@@ -38,6 +39,7 @@ pub(crate) enum ProcessManager {
 enum OperatorTask {
     Start,
     Log,
+    Space,
 }
 
 impl ProcessManager {
@@ -89,6 +91,9 @@ impl ProcessManager {
             let process = log.strip_suffix(".log").unwrap_or(log);
             return Self::elsewhere(process, OperatorTask::Log, map);
         }
+        if let Some(process) = remedy.strip_prefix(SPACE) {
+            return Self::elsewhere(process, OperatorTask::Space, map);
+        }
         if remedy == STATUS {
             // Only the registry says so, when it has no leader. A start does no harm to what runs.
             let nodes = map.nodes.iter().map(|info| info.node);
@@ -111,6 +116,7 @@ impl ProcessManager {
         let command = match need {
             OperatorTask::Start => format!("systemctl start {unit}"),
             OperatorTask::Log => format!("journalctl --no-pager -n 50 -u {unit}"),
+            OperatorTask::Space => "df -h".into(),
         };
         match host_of(process, map) {
             Some(host) => format!("ssh {host} {command}"),
@@ -128,6 +134,9 @@ fn with_eggsrun(remedy: &str, dir: &str, map: &ClusterMap) -> String {
             "start"
         };
         return format!("eggsrun --dir {path} {verb} {process}");
+    }
+    if remedy.starts_with(SPACE) {
+        return format!("df -h {path}");
     }
     let command = remedy
         .replace("--dir DIR", &format!("--dir {path}"))
@@ -235,6 +244,12 @@ mod tests {
                 "eggscli meta status --cluster-secret-file '/my eggs'/secret/cluster",
                 "eggscli meta status --cluster-secret-file /etc/eggsfs/cluster",
                 "eggscli meta status --cluster-secret-file /etc/eggsfs/cluster",
+            ),
+            (
+                "df -h DIR/shuckle1",
+                "df -h '/my eggs'",
+                "ssh 10.0.0.2 df -h",
+                "ssh 10.0.0.2 df -h",
             ),
             (
                 "eggscli disk list",

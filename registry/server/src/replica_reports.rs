@@ -17,11 +17,12 @@ pub(crate) async fn note(
     (node, report): (NodeId, ReplicaReport),
     deadline: Instant,
 ) -> RegistryOutcome {
-    if report.troubles.len() > TROUBLES_MAX {
+    if report.troubles.len().max(report.equal.len()) > TROUBLES_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List).into());
     }
     let known = last_report(replica, node, deadline).await?;
-    if known.troubles == report.troubles && known.position == report.position.or(known.position) {
+    let has_no_news = known.troubles == report.troubles && known.equal == report.equal;
+    if has_no_news && known.position == report.position.or(known.position) {
         return Ok(RegistryReply::Done);
     }
     let command = RegistryCommand::NoteReplicas { node, report };

@@ -23,7 +23,7 @@ impl WorkReports {
         self.0.lock().extend(reports);
     }
 
-    /// Sums the reports. `time` is that of the registry's log.
+    /// Sums the reports. `time` is the observed time of the registry.
     pub(crate) fn status(
         &self,
         settings: &ClusterSettings,
@@ -91,7 +91,7 @@ mod tests {
         }
         let mut settings = ClusterSettings::default();
         settings
-            .apply(SettingChange::Pause { kind, ms: 50 }, Time(100))
+            .apply(SettingChange::Pause { kind, ms: 50 }, Time(0), 100)
             .unwrap();
         let status = reports.status(&settings, Time(120), now)[0];
         assert_eq!((status.collectors, status.paused_ms), (3, 30));

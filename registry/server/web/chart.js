@@ -8,7 +8,7 @@ const CHARACTER_WIDTH = 6.8;
 const LABEL_WIDTH = 64;
 const MINUTE = 60000;
 const DAY = 1440 * MINUTE;
-const TIME_STEPS = [2, 5, 10, 15, 30, 60, 180, 360, 720].map((minutes) => minutes * MINUTE).concat([1, 2, 5, 10, 15].map((days) => days * DAY));
+const TIME_STEPS = [1, 2, 5, 10, 15, 30, 60, 180, 360, 720].map((minutes) => minutes * MINUTE).concat([1, 2, 5, 10, 15].map((days) => days * DAY));
 // A longer pause between points, in steps, is a gap in the line.
 const GAP_STEPS = 2;
 
@@ -78,7 +78,7 @@ export function chart(parent, { title, unit, lines }) {
     if (!shown || width === 0) return;
     const { history, end } = shown;
     // A young history fills more of the width.
-    const start = end - Math.min(history.range_ms, Math.max(end - (history.time_ms[0] ?? 0), history.range_ms / 12));
+    const start = end - Math.min(history.range_ms, Math.max(end - (history.time_ms[0] ?? 0), history.range_ms / 30));
     const values = lines.flatMap(([name]) => history.series[name].filter((value, index) => value !== null && history.time_ms[index] >= start));
     const highest = Math.max(0, ...values);
     const ticks = valueTicks(highest, unit);

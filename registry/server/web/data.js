@@ -12,18 +12,19 @@ const PATHS_EVERY_MS = 15000;
 let pathsAt = -Infinity;
 let pathsOf = null;
 
-function damageTile({ unreadable_files: lost, endangered_files: weak, unreadable_old_versions: old, is_partial }) {
+function damageTile({ unreadable_files: lost, endangered_files: weak, unreadable_old_versions: old, is_partial }, isCounted) {
   const [name, least] = ["Damaged files", is_partial ? "at least " : ""];
   const versions = old > 0 && `${counted(old, "old version")} unreadable`;
   if (lost > 0) return { name, value: `${least}${number(lost)} unreadable`, note: [weak > 0 && `${number(weak)} endangered`, versions].filter(Boolean).join(", "), tone: "bad" };
   if (weak > 0) return { name, value: `${least}${number(weak)} endangered`, note: versions || "All files are readable", tone: "warn" };
+  if (!isCounted) return { name, value: "unknown", note: "No collector counts them", tone: "warn" };
   return { name, value: "none known", note: versions || "As of the last reads and scrubs", tone: versions && "warn" };
 }
 
-export function safetyTiles(data) {
+export function safetyTiles({ data, health }) {
   const { backup_age_ms: backup, scrub_age_ms: scrub } = data;
   return {
-    damage: damageTile(data),
+    damage: damageTile(data, !health.findings.some(({ code }) => code === "GC_DOWN")),
     backup: { name: "Last backup", value: backup === null ? "never" : ago(backup), note: "Of the metadata", tone: data.is_backup_old && "warn" },
     scrub: { name: "Last scrub", value: scrub === null ? "not yet" : ago(scrub), note: "Of all blocks" },
   };
@@ -39,7 +40,13 @@ function pathButton(file) {
 const showFiles = table(byId("damaged-files"), {
   keyOf: (file) => file.key,
   empty: "The collector has not named any file yet.",
-  columns: [["Path", "prose", pathButton], ["Version", "", (file) => badge("", file.name_kind)]],
+  columns: [
+    ["Path", "prose", pathButton],
+    ["State", "", (file) => (file.survives_losses === null ? badge("bad", "unreadable") : badge("warn", "endangered"))],
+    ["Scheme", "wide", (file) => file.scheme],
+    ["Survives", "wide", (file) => (file.survives_losses === null ? "–" : counted(file.survives_losses, "more loss"))],
+    ["Version", "", (file) => file.name_kind],
+  ],
 });
 
 async function refreshPaths(counts) {
@@ -54,13 +61,13 @@ async function refreshPaths(counts) {
 }
 
 // Paths and work come from the rest of the cluster, which may be slow. The page does not wait for them.
-export async function loadData({ data }) {
+export async function loadData({ data, health }) {
   const counts = [data.unreadable_files, data.endangered_files, data.unreadable_old_versions];
   const isDamaged = counts.some(Boolean);
   if (session) refreshWork();
   if (session && isDamaged) refreshPaths(counts.join());
   return () => {
-    setTiles(byId("safety"), Object.values(safetyTiles(data)));
+    setTiles(byId("safety"), Object.values(safetyTiles({ data, health })));
     byId("damage").hidden = !isDamaged;
   };
 }

@@ -8,7 +8,7 @@ import { SERVICE_STATES, ago, latency, number } from "./words.js";
 
 function state(disk) {
   const [kind, words] = SERVICE_STATES[disk.state];
-  if (disk.state === "stale") return badge(kind, `${words}, heard ${ago(disk.seen_ago_ms)}`);
+  if (disk.state === "stale") return badge(kind, `${words}, ${ago(disk.seen_ago_ms)}`);
   if (disk.state === "active") return disk.fill === "full" && disk.capacity_bytes > 0 ? badge("warn", "full") : badge(kind, words);
   const why = disk.set_by_hand ? "by hand" : disk.fenced ? "I/O errors" : "slow";
   return badge(kind, disk.state === "decommissioned" ? words : `${words} (${why})`);
@@ -23,7 +23,7 @@ function manageButton(disk) {
 const p95 = (disk, of) => (of.count > 0 && disk.state !== "stale" ? latency(of.p95_us) : "–");
 const titled = (title, text) => element("span", { title: title || null }, text || "–");
 // The end of a long path tells disks apart.
-const tail = (path) => (path.length > 22 ? `…${path.slice(-21)}` : path);
+const tail = (path) => (path.length > 18 ? `…${path.slice(-17)}` : path);
 
 // Fills a section. `scope` is "of one host" or "of all hosts".
 export function diskList(section, scope) {

@@ -18,7 +18,7 @@ function kind(event) {
 
 function story({ text, detail }) {
   const short = detail.length > DETAIL_CHARS_MAX ? `${detail.slice(0, DETAIL_CHARS_MAX)}…` : detail;
-  return [text, " ", element("small", { title: detail }, short)];
+  return [text, short && " · ", element("small", { title: detail }, short)];
 }
 
 // The short table of the overview. Its function also takes the time of the cluster.

@@ -16,16 +16,17 @@ const sum = (counts) => Object.values(counts).reduce((total, count) => total + c
 // "2 stale, 1 no-write": the states that occur.
 const tell = (counts) => Object.entries(counts).filter(([, count]) => count > 0).map(([state, count]) => `${number(count)} ${state.replace("_", "-")}`).join(", ");
 
-function tiles({ totals, host_states, groups_served, groups, clients, data }) {
+function tiles({ totals, host_states, groups_served, groups, clients, data, health }) {
   const { active, decommissioned, ...troubled } = totals.services;
   const { ok, ...unwell } = host_states;
   const classes = totals.classes.map((of) => `${of.class} ${bytes(of.available_bytes)}`).join(", ");
-  const { damage, backup, scrub } = safetyTiles(data);
+  const { damage, backup, scrub } = safetyTiles({ data, health });
+  const isShaky = health.findings.some(({ code }) => /^(GROUP|REPLICA|METADATA)_/.test(code));
   return [
     { name: "Hosts", value: `${number(ok)} of ${number(sum(host_states))} ok`, note: tell(unwell) || "All processes report", tone: sum(unwell) && "warn", href: "#/hosts" },
     { name: "Disks", value: `${number(active)} of ${number(active + sum(troubled))} active`, note: tell({ ...troubled, decommissioned }) || counted(totals.blocks, "block"), tone: sum(troubled) && "warn", href: "#/disks" },
     { name: "Space", value: `${bytes(totals.available_bytes)} available`, note: `${classes}${classes && " · "}${bytes(totals.used_bytes)} used`, href: "#/graphs?range=month" },
-    { name: "Metadata", value: `${groups_served} of ${groups} served`, note: "256 shards, CDC, registry", tone: groups_served < groups && "bad", href: "#/metadata" },
+    { name: "Metadata", value: `${groups_served} of ${groups} served`, note: isShaky ? "Replicas need attention" : "256 shards, CDC, registry", tone: groups_served < groups ? "bad" : isShaky && "warn", href: "#/metadata" },
     ...[damage, backup, scrub].map((tile) => ({ ...tile, href: "#/data" })),
     { name: "Clients", value: clients === null ? "–" : `${number(clients)} connected`, note: clients === null ? "No report yet" : "By host and program", href: "#/clients" },
   ];

@@ -9,7 +9,8 @@ use eggs_proto::damage::{
     DataNews, DataStatus, EXAMPLES_MAX, LostDisks, RefusedWrite, ShardDamage,
 };
 use eggs_proto::registry::SchemeInUse;
-use eggs_proto::{ClusterMap, GroupId, Policy, PolicySet, SHARD_COUNT, Scheme, Time};
+use eggs_proto::work::WorkKind;
+use eggs_proto::{ClusterMap, GroupId, NodeId, Policy, PolicySet, SHARD_COUNT, Scheme, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::record::ClusterRecord;
@@ -20,6 +21,12 @@ use crate::tables::{self, CLUSTER, DAMAGE, DATA};
 const NO_ROOM_MS: u64 = 600_000;
 /// A write that the disks refused counts for so long. No fact tells when they accept blocks again.
 const DISKS_FAILED_MS: u64 = 20_000;
+/// A write with missing blocks counts for so long. A collector has counted its file by then.
+const DEGRADED_WRITE_MS: u64 = 20_000;
+/// A report of unreachable servers counts for so long. Collectors repeat it.
+const UNREACHABLE_MS: u64 = 20_000;
+/// A new cluster that stores blocks has so long to get its first collector.
+const FIRST_COLLECTOR_MS: u64 = 120_000;
 
 /// The damaged files of a shard. A shard without any has no record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +43,12 @@ pub(crate) struct DataRecord {
     pub disks_failed_ms: Option<u64>,
     /// The extent and class policies that are set on the root directory.
     pub root: Vec<Policy>,
+    /// The last report of block servers that do not answer, after its observed time.
+    pub unreachable: (u64, Vec<NodeId>),
+    /// Observed time of the last write with missing blocks.
+    pub degraded_write_ms: Option<u64>,
+    /// The latest date from which the cluster has stepped back. Files may have dates up to it.
+    pub stepped_back_from: Time,
 }
 
 impl Stored for DamageRecord {
@@ -77,6 +90,16 @@ pub struct DataView {
     pub refused: Option<RefusedWrite>,
     /// The schemes and classes that the policies of the root directory ask for.
     pub root_schemes: BTreeSet<SchemeInUse>,
+    /// Block servers that do not answer the collectors.
+    pub unreachable: Vec<NodeId>,
+    /// The background work that an operator has paused.
+    pub paused: BTreeSet<WorkKind>,
+    /// Whether the cluster is in use, and old enough to have a collector.
+    pub needs_collector: bool,
+    /// Whether a write has missed blocks so recently that the count may lack its file.
+    pub has_degraded_write: bool,
+    /// Files may have dates up to this one, if it is in the future.
+    pub stepped_back_from: Time,
 }
 
 impl DataView {
@@ -85,14 +108,28 @@ impl DataView {
         let shards = damaged_shards(store)?;
         let lost = LostDisks::of(map);
         let counted = shards.iter().filter(|shard| shard.lost_disks == lost);
+        let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+        let (reported_ms, mut unreachable) = record.unreachable.clone();
+        if cluster.observed_ms.saturating_sub(reported_ms) >= UNREACHABLE_MS {
+            unreachable.clear();
+        }
+        let work = crate::settings(store)?.work.into_iter();
+        let paused = work.filter(|(_, setting)| setting.paused_until > map.time);
+        let is_recent = |at_ms| cluster.observed_ms.saturating_sub(at_ms) < DEGRADED_WRITE_MS;
         Ok(Self {
+            has_degraded_write: record.degraded_write_ms.is_some_and(is_recent),
+            unreachable,
+            paused: paused.map(|(kind, _)| kind).collect(),
+            needs_collector: cluster.observed_ms >= FIRST_COLLECTOR_MS
+                && !schemes::list(store)?.is_empty(),
             uncounted_shards: if lost == LostDisks::default() {
                 0
             } else {
                 SHARD_COUNT.saturating_sub(counted.count())
             },
-            refused: refused(store, &record, map)?,
+            refused: refused(store, &record, map, cluster.observed_ms)?,
             root_schemes: record.root_schemes(),
+            stepped_back_from: record.stepped_back_from,
             status: sum(shards, &record),
         })
     }
@@ -103,8 +140,12 @@ pub fn data_status(store: &dyn StoreRead) -> Result<DataStatus, Fault> {
     Ok(sum(damaged_shards(store)?, &DataRecord::read(store)?))
 }
 
-/// Returns false for counts that the registry has already. Collectors repeat them often.
+/// Returns false for what the registry knows already. Collectors repeat their news often.
 pub fn is_news(store: &dyn StoreRead, news: &DataNews) -> Result<bool, Fault> {
+    if let DataNews::BlockAbsent(service) = news {
+        let mut reviews = crate::reviews(store)?.into_iter();
+        return Ok(!reviews.any(|review| review.service == *service && review.is_behind));
+    }
     let DataNews::Counted(shards) = news else {
         return Ok(true);
     };
@@ -140,9 +181,9 @@ fn refused(
     store: &dyn StoreRead,
     record: &DataRecord,
     map: &ClusterMap,
+    observed_ms: u64,
 ) -> Result<Option<RefusedWrite>, Fault> {
-    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
-    let age_ms = |at_ms: u64| cluster.observed_ms.saturating_sub(at_ms);
+    let age_ms = |at_ms: u64| observed_ms.saturating_sub(at_ms);
     if let Some((at_ms, scheme, block_bytes)) = record.no_room
         && age_ms(at_ms) < NO_ROOM_MS
         && let still @ RefusedWrite::NoRoom { .. } =

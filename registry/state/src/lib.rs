@@ -72,5 +72,6 @@ pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};
 pub use view::{
     ClusterView, NodeCondition, address_of, client_identities, client_identity, disks, is_bound,
-    is_registered, map_version, members, schemes_need_note, service_keys, space_of, upgrade_status,
+    is_registered, map_version, members, observed_time, schemes_need_note, service_keys, space_of,
+    upgrade_status,
 };

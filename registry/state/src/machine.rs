@@ -47,6 +47,7 @@ fn apply(
 ) -> Result<RegistryReply, CommandError> {
     let command: RegistryCommand = decode_command("the registry", command)?;
     let mut tx = Transaction::begin(store, context)?;
+    ops::note_step_back(&mut tx)?;
     let mut reply = RegistryReply::Done;
     match command {
         RegistryCommand::RegisterNode(registration) => ops::register_node(&mut tx, registration)?,

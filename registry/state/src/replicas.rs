@@ -1,11 +1,13 @@
 //! What the registry knows about replicas besides their heartbeats.
 
+use std::collections::BTreeSet;
+
 use eggs_machine::{Fault, StoreRead, Stored};
-use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble};
+use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
 use serde::{Deserialize, Serialize};
 
-use crate::tables::{self, HANDOVERS, REPLICAS};
+use crate::tables::{self, DIFFERING, HANDOVERS, REPLICAS};
 
 /// How long a group may lack a leader after a live process has given it up, in milliseconds of
 /// observed time. The successor's heartbeat comes up to a second after its predecessor's.
@@ -17,6 +19,14 @@ pub(crate) struct ReplicasRecord(pub ReplicaReport);
 
 impl Stored for ReplicasRecord {
     const WHAT: &'static str = "registry_replicas";
+}
+
+/// The replicas that a leader has found to differ, until a leader finds their group equal.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DifferingRecord(pub BTreeSet<(GroupId, NodeId)>);
+
+impl Stored for DifferingRecord {
+    const WHAT: &'static str = "registry_differing";
 }
 
 /// A live process has given a group up, and no other has claimed it yet.
@@ -33,7 +43,8 @@ impl Stored for HandoverRecord {
 /// The condition of replicas, as their processes report it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaFacts {
-    /// Each trouble, with the process that reports it.
+    /// Each trouble, with the process that reports it. A difference outlives its report, and then
+    /// counts as reported by its replica.
     pub troubles: Vec<(NodeId, ReplicaTrouble)>,
     /// Groups whose leader has given them up less than [`HANDOVER_MS`] ago. Ascending.
     pub handed_over: Vec<GroupId>,
@@ -45,6 +56,12 @@ impl ReplicaFacts {
         for (node, ReplicasRecord(report)) in tables::list::<NodeId, _>(store, REPLICAS)? {
             let troubles = report.troubles.into_iter();
             facts.troubles.extend(troubles.map(|one| (node, one)));
+        }
+        let DifferingRecord(differing) = tables::get(store, DIFFERING, ())?.unwrap_or_default();
+        for (group, node) in differing {
+            let kind = TroubleKind::Differs;
+            let trouble = ReplicaTrouble { group, node, kind };
+            facts.troubles.push((node, trouble));
         }
         for (group, HandoverRecord { since_ms }) in tables::list::<GroupId, _>(store, HANDOVERS)? {
             if observed_ms.saturating_sub(since_ms) < HANDOVER_MS {

@@ -74,6 +74,8 @@ pub(crate) const NOTED: Table = Table(44);
 pub(crate) const REPLICAS: Table = Table(56);
 /// Group between two leaders → [`crate::replicas::HandoverRecord`].
 pub(crate) const HANDOVERS: Table = Table(57);
+/// One [`crate::replicas::DifferingRecord`] under the empty key.
+pub(crate) const DIFFERING: Table = Table(58);
 
 /// Process → the location that has its name.
 pub(crate) const PROCESS_LOCATIONS: Table = Table(50);
@@ -88,7 +90,7 @@ pub(crate) const REVIEWS: Table = Table(53);
 pub(crate) const RECOVERY: Table = Table(60);
 
 /// The tables of the registry.
-pub const TABLES: [TableSpec; 31] = [
+pub const TABLES: [TableSpec; 32] = [
     TableSpec {
         table: CLUSTER,
         name: "registry_cluster",
@@ -192,6 +194,10 @@ pub const TABLES: [TableSpec; 31] = [
     TableSpec {
         table: HANDOVERS,
         name: "registry_handovers",
+    },
+    TableSpec {
+        table: DIFFERING,
+        name: "registry_differing",
     },
     TableSpec {
         table: PROCESS_LOCATIONS,

@@ -202,6 +202,12 @@ pub fn map_version(store: &dyn StoreRead) -> Result<(Epoch, Time), Fault> {
     Ok((cluster.epoch, cluster.time))
 }
 
+/// For how long leaders have accepted heartbeats. No jump of the date moves this time.
+pub fn observed_time(store: &dyn StoreRead) -> Result<Time, Fault> {
+    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    Ok(Time(cluster.observed_ms))
+}
+
 /// The keys of all block services, for servers only.
 pub fn service_keys(store: &dyn StoreRead) -> Result<Vec<(BlockServiceId, ServiceKey)>, Fault> {
     let keys: Vec<(_, KeyRecord)> = tables::list(store, KEYS)?;

@@ -24,6 +24,10 @@ pub(super) async fn healthy(cluster: &Arc<TestCluster>) -> Option<String> {
             Ok(finished) => finished.stdout,
             Err(error) => format!("{error:#}"),
         };
+        // All clocks were ahead. If the repair fails, the finding stays.
+        if problem.contains("DATES_IN_FUTURE") {
+            drop(blocking(cluster, |cluster| cluster.operate("clock repair --apply")).await);
+        }
         if begin.elapsed() > HEALTHY {
             return Some(format!(
                 "not healthy {HEALTHY:?} after everything was healed: {problem}"

@@ -103,7 +103,10 @@ pub async fn run_chaos(
     workload.finish(&mut worker).await;
     match super::survey::survey(&worker.client).await {
         Ok(survey) => {
-            let lost = survey.unreadable.first().filter(|_| !destroys_files);
+            let lost = survey
+                .unreadable
+                .iter()
+                .find(|file| !file.starts_with("/ruined-"));
             problems.extend(lost.map(|first| format!("files are lost, such as {first}")));
             recorder.survey(survey);
         }

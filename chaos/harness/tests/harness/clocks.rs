@@ -130,6 +130,7 @@ fn wrong_clocks_erase_nothing_and_leave_no_trace() -> Result<()> {
             dates.expect("writes succeed") == [0; DIRECTORIES]
         })?;
         assert_eq!(write_everywhere(cluster, "all")?, [400; DIRECTORIES]);
+        cluster.wait_for_status("DATES_IN_FUTURE")?;
         cluster.follow(PAGE.section("All hosts were wrong")?, &[0])?;
         assert_eq!(dates(cluster, "all")?, [0; DIRECTORIES]);
         cluster

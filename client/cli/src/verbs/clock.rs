@@ -7,6 +7,7 @@ use eggs_client::{Client, ClientError};
 use eggs_cluster::{ClockSurvey, agreed_date};
 use eggs_proto::audit::ShardRepair;
 use eggs_proto::clock::{ClockSkew, FutureDates};
+use eggs_proto::damage::DataNews;
 use eggs_proto::shard::{JobProgress, ShardQuery, ShardReply, Usage};
 use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, NodeId, Refusal, ShardId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -73,7 +74,9 @@ fn status(
     } else {
         "on the hosts of these processes, type: timedatectl set-ntp true".to_owned()
     });
-    text.extend(own.map(|skew| format!("the clock of this host is {skew}")));
+    text.extend(own.map(|skew| {
+        format!("the clock of this host is {skew}; if it is right, correct the registry's hosts")
+    }));
     let wrong = survey.skewed.iter().map(|(node, skew)| {
         json!({"node": node.to_string(), "address": address(node), "ahead_ms": skew.ahead_ms})
     });
@@ -152,6 +155,10 @@ async fn repair(
         bar.inc(1);
     }
     drop(bar);
+    if mode == RepairMode::Apply || found == FutureCounts::default() {
+        let reported = client.report_data(DataNews::DatesRepaired).await;
+        reported.map_err(|error| VerbFailure::remote("report", "the repair", &error))?;
+    }
     let FutureCounts { inodes, names } = found;
     let what = format!("{inodes} inodes and {names} names");
     let text = match mode {

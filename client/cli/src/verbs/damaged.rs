@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientError, DamagedFile, FileName, NameKind};
 use eggs_proto::damage::{DataStatus, DiskFacts, ExtentRisk};
+use eggs_proto::shard::FileStage;
 use eggs_proto::{InodeId, SHARD_COUNT, ShardId};
 use futures::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
@@ -132,12 +133,22 @@ impl DamageList {
         self.files.unreadable + self.files.endangered
     }
 
-    pub(super) const fn exit_status(&self) -> ExitStatus {
-        if self.is_empty() {
+    pub(super) fn exit_status(&self) -> ExitStatus {
+        if self.current().next().is_none() && self.total() == self.files.kept.len() as u64 {
             ExitStatus::Fine
         } else {
             ExitStatus::Degraded
         }
+    }
+
+    /// The kept files, without the old versions that repair cannot help. Health ignores those, too.
+    fn current(&self) -> impl Iterator<Item = &DamagedFile> {
+        self.files.kept.values().filter(|found| {
+            let names = self.names_of(found.file);
+            let is_old = |name: &FileName| matches!(name.kind, NameKind::Old(_));
+            let has_only_old_names = !names.is_empty() && names.iter().all(is_old);
+            found.risk.is_repairable || !(found.stage == FileStage::Removed || has_only_old_names)
+        })
     }
 
     fn names_of(&self, file: InodeId) -> &[FileName] {
@@ -164,6 +175,11 @@ impl DamageList {
             "files: {unreadable} unreadable, {endangered} endangered"
         ));
         let shown = self.files.kept.len();
+        if let old @ 1.. = shown - self.current().count() {
+            text.push(format!(
+                "old versions among them: {old}; they raise no alarm"
+            ));
+        }
         if self.total() > shown as u64 {
             text.push(format!("these are the worst {shown}; --limit shows more"));
         }
@@ -177,7 +193,7 @@ impl DamageList {
     }
 
     fn advice(&self) -> Vec<&'static str> {
-        let any = |is: fn(&ExtentRisk) -> bool| self.files.kept.values().any(|one| is(&one.risk));
+        let any = |is: fn(&ExtentRisk) -> bool| self.current().any(|one| is(&one.risk));
         let advice = [
             (
                 any(|risk| risk.silent > 0),
@@ -186,6 +202,10 @@ impl DamageList {
             (
                 any(|risk| risk.damaged.saturating_add(risk.missing) > risk.scheme.parity),
                 "replace unreadable files with copies from elsewhere, or delete them",
+            ),
+            (
+                any(|risk| risk.damaged > 0),
+                "`eggscli gc scrub /` finds damage that no reader has met yet",
             ),
             (
                 any(|risk| risk.is_repairable),
@@ -317,7 +337,9 @@ pub(crate) fn show_names(file: InodeId, names: &[FileName]) -> Vec<String> {
         match name.kind {
             NameKind::Current => path,
             NameKind::Draft => format!("{path} (draft)"),
-            NameKind::Old(removed) => format!("{path} (old version until {})", show_log(removed)),
+            NameKind::Old(removed) => {
+                format!("{path} (old version, removed {})", show_log(removed))
+            }
         }
     };
     if names.is_empty() {
@@ -340,7 +362,6 @@ pub(crate) fn names_json(names: &[FileName]) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::FileStage;
     use eggs_proto::{InodeKind, Scheme};
 
     use super::*;
@@ -388,8 +409,18 @@ mod tests {
             "files: 1 unreadable, 2 endangered",
             "these are the worst 2; --limit shows more",
             "next: replace unreadable files with copies from elsewhere, or delete them",
+            "next: `eggscli gc scrub /` finds damage that no reader has met yet",
             "next: `eggscli gc status` shows the progress of repair",
         ];
         assert_eq!(list.as_lines(), expected);
+
+        let mut list = list;
+        list.files.kept.pop_last();
+        list.files.endangered = 0;
+        for found in list.files.kept.values_mut() {
+            found.stage = FileStage::Removed;
+        }
+        assert!(list.advice().is_empty(), "the file is deleted already");
+        assert!(matches!(list.exit_status(), ExitStatus::Fine));
     }
 }

@@ -59,7 +59,16 @@ pub(crate) async fn run(
     let mut output = VerbOutput::new();
     match context.format {
         OutputFormat::Json => output.json(&as_json(&report, &outcomes))?,
-        OutputFormat::Text => output.lines(&as_lines(&report, &outcomes, mode))?,
+        OutputFormat::Text => {
+            output.lines(&as_lines(&report, &outcomes, mode))?;
+            // Sound metadata says nothing about the content.
+            let data = context.client.data_status().await.unwrap_or_default();
+            if let lost @ 1.. = data.unreadable {
+                output.line(format!(
+                    "unreadable files: {lost}; `eggscli gc damaged` lists them"
+                ))?;
+            }
+        }
     }
     output.finish()?;
     let repaired = |outcome: &RepairOutcome| matches!(outcome, RepairOutcome::Repaired);

@@ -101,11 +101,14 @@ pub(super) async fn run(
         OutputFormat::Text => output.lines(&[totals.as_lines(), list.as_lines()].concat())?,
     }
     output.finish()?;
-    Ok(if list.is_empty() && totals.unchecked > 0 {
-        ExitStatus::Partly
-    } else {
-        list.exit_status()
-    })
+    let status = list.exit_status();
+    Ok(
+        if matches!(status, ExitStatus::Fine) && totals.unchecked > 0 {
+            ExitStatus::Partly
+        } else {
+            status
+        },
+    )
 }
 
 /// The current files of a tree.
@@ -171,6 +174,10 @@ impl RunningScrub<'_> {
         if !check.damaged.is_empty() && self.disk.is_some() {
             // The other blocks decide whether the file can be read.
             check = self.client.verify_extent(file, extent, answers).await?;
+        }
+        let damaged = check.damaged.iter().filter(|_| self.disk.is_none());
+        for block in damaged.filter_map(|index| blocks.get(usize::from(*index))) {
+            self.client.report_if_absent(block).await?;
         }
         let repaired = self.repair(file, extent.offset, &check.damaged).await?;
         let mut totals = self.totals.lock();

@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use eggs_client::Statistics;
+use eggs_client::{Client, ClientError, Statistics};
 use eggs_proto::recovery::LastKnown;
-use eggs_proto::registry::{HealthReport, Severity};
-use eggs_proto::{BlockServiceInfo, ClusterMap, NodeInfo, SHARD_COUNT};
+use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
+use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::{BlockServiceInfo, ClusterMap, NodeInfo, SHARD_COUNT, ShardId};
+use futures::stream::{self, StreamExt as _};
 use serde_json::{Value, json};
 
 use super::damaged::DamageSummary;
@@ -22,13 +24,27 @@ use crate::output::{OutputFormat, VerbOutput};
 
 /// A process counts as down after so long without a heartbeat.
 const SILENT_MS: u64 = 8000;
+/// A shard that was late gets so long for a second answer. An election takes less.
+const SECOND_CHANCE: Duration = Duration::from_secs(5);
+/// Shards that are asked at the same time.
+const SHARDS_PARALLEL: usize = 32;
 
 pub(crate) async fn run(context: &VerbContext) -> Result<ExitStatus, VerbFailure> {
     let client = &context.client;
     let failed = |error| VerbFailure::remote("ask", "the registry", &error);
-    let health = client.health().await.map_err(failed)?;
+    let mut health = client.health().await.map_err(failed)?;
     let map = client.refresh_map().await.map_err(failed)?;
     let statistics = client.statistics().await.map_err(failed)?;
+    if health.severity == Severity::Ok
+        && statistics.unknown_shards > 0
+        && let Some(finding) = unreachable_shard(client).await
+    {
+        // The registry may know the cause by now.
+        health = client.health().await.map_err(failed)?;
+        if health.severity == Severity::Ok {
+            health = HealthReport::of(vec![finding]);
+        }
+    }
     let damage = DamageSummary::fetch(client).await.map_err(failed)?;
     let mut output = VerbOutput::new();
     match context.format {
@@ -44,6 +60,31 @@ pub(crate) async fn run(context: &VerbContext) -> Result<ExitStatus, VerbFailure
         Severity::Ok => ExitStatus::Fine,
         Severity::Degraded | Severity::Down => ExitStatus::Degraded,
     })
+}
+
+/// The registry learns late of shards that have stopped, and never of those that only this host
+/// cannot reach.
+async fn unreachable_shard(client: &Client) -> Option<HealthFinding> {
+    let client = client.with_timeout(SECOND_CHANCE);
+    let ask = |shard| client.shard_query::<ShardReply>(shard, ShardQuery::Usage);
+    let mut answers = stream::iter(ShardId::all())
+        .map(ask)
+        .buffer_unordered(SHARDS_PARALLEL);
+    while let Some(answer) = answers.next().await {
+        if let Err(error @ (ClientError::Unreachable { .. } | ClientError::Deadline { .. })) =
+            answer
+        {
+            return Some(HealthFinding {
+                code: "SERVER_UNREACHABLE".into(),
+                severity: Severity::Degraded,
+                what: format!("shards do not answer this host: {error}"),
+                affects: "their files wait; if this lasts, check the network to the shard servers"
+                    .into(),
+                remedy: "eggscli meta status".into(),
+            });
+        }
+    }
+    None
 }
 
 /// Prints what a process of the registry knows, if that explains why the connection has failed.

@@ -97,6 +97,18 @@ impl OutdatedExtent {
         })
     }
 
+    /// Returns true if the extent is going to survive fewer losses.
+    pub(crate) const fn loses_parity(&self) -> bool {
+        self.plan.scheme.parity < self.stored.0.parity
+    }
+
+    /// Returns false if the conversion takes parity away that another directory with a hard link
+    /// of the file asks for.
+    pub(crate) fn is_safe_for(&self, other: &PolicySet) -> bool {
+        let wanted = other.plan(self.extent.size).scheme;
+        !self.loses_parity() || self.plan.scheme.parity >= wanted.parity
+    }
+
     /// The layout that the extent is going to have.
     pub fn layout(&self) -> ExtentLayout {
         ExtentLayout::for_size(self.extent.size, self.plan.scheme, self.plan.stripe_bytes)
@@ -158,6 +170,26 @@ mod tests {
         assert_eq!(target((5 * MIB, 10, 4, Hdd), LARGE, 0), None);
         assert_eq!(target((5 * MIB, 1, 2, Hdd), LARGE, 0).unwrap(), "10+4 HDD");
         assert_eq!(target((MIB, 4, 4, Hdd), LARGE, 0).unwrap(), "4+4 FLASH");
+    }
+
+    #[test]
+    fn a_hard_link_keeps_the_parity_that_another_directory_asks_for() {
+        let is_safe = |from, to| {
+            let scheme = |parity| Scheme { data: 1, parity };
+            let (offset, size, body) = (0, MIB, ExtentBody::Hole);
+            let outdated = OutdatedExtent {
+                extent: Extent { offset, size, body },
+                stored: (scheme(from), Hdd),
+                plan: ExtentPlan {
+                    scheme: scheme(to),
+                    class: Hdd,
+                    stripe_bytes: 4096,
+                },
+            };
+            outdated.is_safe_for(&PolicySet::default()) // four parity blocks
+        };
+        assert!(!is_safe(4, 0) && !is_safe(2, 1));
+        assert!(is_safe(6, 4) && is_safe(1, 2) && is_safe(2, 2));
     }
 
     #[test]

@@ -103,7 +103,9 @@ impl ConversionBatch {
             return Vec::new();
         }
         let (map, visit) = (client.map(), &visit);
-        let cluster = (ClassDomains::of(&map), map.time);
+        // A collector may have fetched its map long ago, but it knows the date.
+        let now = eggs_rpc::clock::agreed_date().unwrap_or(map.time);
+        let cluster = (ClassDomains::of(&map), now);
         let results = stream::iter(&self.files).map(|(file, attributes)| async move {
             match self
                 .visit_file(client, (*file, *attributes), cluster, visit)
@@ -143,7 +145,17 @@ impl ConversionBatch {
             next = page.extents.last().map(Extent::end).filter(|_| page.more);
             let policies = client.policies(self.dir).await?;
             let judge = |extent| OutdatedExtent::of(extent, (&attributes, now), &policies, domains);
-            let extents: Vec<_> = page.extents.into_iter().filter_map(judge).collect();
+            let mut extents: Vec<_> = page.extents.into_iter().filter_map(judge).collect();
+            if attributes.links > 1 && extents.iter().any(OutdatedExtent::loses_parity) {
+                let owners = client.owners(file).await?;
+                for dir in owners.into_iter().flat_map(|owners| owners.dirs) {
+                    match client.policies(dir).await {
+                        Ok(other) => extents.retain(|extent| extent.is_safe_for(&other)),
+                        Err(error) if error.is_not_found() => {}
+                        Err(error) => return Err(error),
+                    }
+                }
+            }
             if !extents.is_empty() {
                 let outdated = OutdatedFile {
                     dir: self.dir,

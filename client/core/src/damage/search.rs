@@ -118,7 +118,7 @@ impl Client {
     }
 
     /// Returns `None` if the file is gone, or still being written.
-    pub(super) async fn owners(&self, file: InodeId) -> Result<Option<FileOwners>, ClientError> {
+    pub(crate) async fn owners(&self, file: InodeId) -> Result<Option<FileOwners>, ClientError> {
         let query = ShardQuery::Owners { file };
         match self.shard_query(file.shard(), query).await {
             Err(error) if error.is_not_found() => Ok(None),

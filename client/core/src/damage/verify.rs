@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
+use eggs_proto::damage::DataNews;
 use eggs_proto::shard::MarkBlocks;
 use eggs_proto::{BlockState, Extent, ExtentBlock, ExtentBody, InodeId};
 use futures::future::join_all;
@@ -80,6 +81,20 @@ impl Client {
                 ..
             }) => BlockCondition::Damaged,
             Ok(_) | Err(_) => BlockCondition::Unknown,
+        }
+    }
+
+    /// Tells the registry if a damaged block is gone altogether. Blocks rarely vanish alone, so the
+    /// collectors then review the whole disk. The block must still belong to its extent.
+    pub async fn report_if_absent(&self, block: &ExtentBlock) -> Result<(), ClientError> {
+        let (service, block) = (block.service, block.block);
+        let request = BlockRequest::Check { service, block };
+        match self.block_request(service, request, Bytes::new()).await {
+            Err(ClientError::Block {
+                refusal: BlockRefusal::NotFound,
+                ..
+            }) => self.report_data(DataNews::BlockAbsent(service)).await,
+            Ok(_) | Err(_) => Ok(()),
         }
     }
 

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::LostDisks;
-use crate::{ClusterMap, InodeId, Policy, Scheme, ShardId, StorageClass, Time};
+use crate::{
+    BlockServiceId, ClusterMap, InodeId, NodeId, Policy, Scheme, ShardId, StorageClass, Time,
+};
 
 /// Most files that the report of one shard names.
 pub const SHARD_EXAMPLES_MAX: usize = 3;
@@ -27,6 +29,14 @@ pub enum DataNews {
     RootPolicies(Vec<Policy>),
     /// The extent or class policy of another directory has changed.
     OtherPolicy,
+    /// A disk no longer has a block that it had stored. It may have lost others, too.
+    BlockAbsent(BlockServiceId),
+    /// These block servers have not answered a collector for a while. At most [`EXAMPLES_MAX`].
+    Unreachable(Vec<NodeId>),
+    /// `eggscli clock repair` has left no dates in the future.
+    DatesRepaired,
+    /// A shard accepted an extent with missing blocks.
+    DegradedWrite,
 }
 
 /// The damaged files of one shard.

@@ -50,4 +50,6 @@ pub struct ReplicaReport {
     pub position: Option<StorePosition>,
     /// Troubles of its own replicas and of the groups that it leads; at most [`TROUBLES_MAX`].
     pub troubles: Vec<ReplicaTrouble>,
+    /// The groups that it leads and has found equal in its last comparison.
+    pub equal: Vec<GroupId>,
 }

@@ -3,7 +3,7 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::damage::{DataNews, DataStatus, RefusedWrite, ShardDamage};
 use eggs_proto::shard::FileStage;
-use eggs_proto::{Scheme, ShardId, Time};
+use eggs_proto::{BlockServiceId, Scheme, ShardId, Time};
 use expect_test::expect;
 
 use crate::values::{DIR, FILE, name};
@@ -31,13 +31,17 @@ fn data_news() {
         ..ShardDamage::default()
     };
     pin!(
-        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy],
+        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesRepaired, DegradedWrite],
         [
             DataNews::Counted(vec![(ShardId(7), damage)]),
             DataNews::Scrubbed(vec![ShardId(7)]),
             DataNews::Refused(RefusedWrite::DisksFailed),
             DataNews::RootPolicies(Vec::new()),
             DataNews::OtherPolicy,
+            DataNews::BlockAbsent(BlockServiceId(7)),
+            DataNews::Unreachable(Vec::new()),
+            DataNews::DatesRepaired,
+            DataNews::DegradedWrite,
         ],
         expect![[r#"
             Counted 0001070102030101818680808080800800
@@ -45,6 +49,10 @@ fn data_news() {
             Refused 0201
             RootPolicies 0300
             OtherPolicy 04
+            BlockAbsent 0507
+            Unreachable 0600
+            DatesRepaired 07
+            DegradedWrite 08
         "#]]
     );
     let scheme = Scheme { data: 1, parity: 2 };

@@ -219,6 +219,7 @@ fn replica_report(node: NodeId) -> eggs_proto::replicas::ReplicaReport {
     ReplicaReport {
         position: Some(StorePosition { run: 1, batch: 2 }),
         troubles: vec![ReplicaTrouble { group, node, kind }],
+        equal: vec![GroupId(4)],
     }
 }
 

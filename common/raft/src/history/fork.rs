@@ -32,8 +32,14 @@ pub(crate) enum EntryProof {
     Missing,
     /// The log is purged beyond it, up to an entry of this term.
     Purged { term: u64 },
-    /// An entry of this term. The last purged entry has no hash.
-    Held { term: u64, hash: Option<u64> },
+    /// An entry of this term. The last purged entry has no hash. See [`super::terms`] for `origin`.
+    Held {
+        term: u64,
+        hash: Option<u64>,
+        origin: Option<u64>,
+    },
+    /// The log is purged beyond it, and had an entry of this term there.
+    Traced { term: u64, origin: Option<u64> },
 }
 
 /// What the follower knows about resets among the voters of its group.
@@ -68,19 +74,26 @@ enum EntryMatch {
 
 fn compare(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch {
     let wanted = id.leader_id.term;
-    let own_hash = match own {
-        Some(EntryProof::Held { term, hash }) if term == wanted => hash,
-        Some(_) | None => None,
+    let (own_hash, own_origin) = match own {
+        Some(EntryProof::Held { term, hash, origin }) if term == wanted => (hash, origin),
+        Some(_) | None => (None, None),
     };
+    let differs =
+        |one: Option<u64>, other: Option<u64>| one.zip(other).is_some_and(|(a, b)| a != b);
     match leader {
         EntryProof::Missing => EntryMatch::Lacks,
         EntryProof::Purged { term } if term < wanted => EntryMatch::Lacks,
-        EntryProof::Purged { .. } => EntryMatch::Unknown,
-        EntryProof::Held { term, .. } if term != wanted => EntryMatch::Lacks,
-        EntryProof::Held { hash, .. } => match hash.zip(own_hash) {
-            Some((theirs, ours)) if theirs != ours => EntryMatch::Collides,
-            Some(_) | None => EntryMatch::Same,
-        },
+        EntryProof::Held { term, .. } | EntryProof::Traced { term, .. } if term != wanted => {
+            EntryMatch::Lacks
+        }
+        EntryProof::Held { origin, .. } | EntryProof::Traced { origin, .. }
+            if differs(origin, own_origin) =>
+        {
+            EntryMatch::Collides
+        }
+        EntryProof::Held { hash, .. } if differs(hash, own_hash) => EntryMatch::Collides,
+        EntryProof::Held { .. } => EntryMatch::Same,
+        EntryProof::Purged { .. } | EntryProof::Traced { .. } => EntryMatch::Unknown,
     }
 }
 
@@ -117,8 +130,8 @@ mod tests {
     use super::*;
 
     const fn held(term: u64, hash: u64) -> EntryProof {
-        let hash = Some(hash);
-        EntryProof::Held { term, hash }
+        let (hash, origin) = (Some(hash), Some(term));
+        EntryProof::Held { term, hash, origin }
     }
 
     /// The verdicts without a reset, with a pending voter, and with a reset. The follower has a
@@ -152,6 +165,20 @@ mod tests {
                 [Forked; 3],
                 "{committed:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_purge_hides_no_fork() {
+        let traced = |term, origin| EntryProof::Traced { term, origin };
+        let last = traced(5, None);
+        for (committed, verdict) in [
+            (traced(3, Some(3)), Follow),
+            (traced(3, None), Follow),
+            (traced(3, Some(9)), Forked),
+            (traced(4, None), Forked),
+        ] {
+            assert_eq!(verdicts(5, committed, last)[0], verdict, "{committed:?}");
         }
     }
 

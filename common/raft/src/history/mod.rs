@@ -7,7 +7,8 @@
 //! position up in the [`runs`] of its store, before any replica sees the frame.
 //!
 //! The reset host and a stale peer may elect a leader while all witnesses are away. So a follower
-//! checks that each new leader has its committed entries. If not, the group has a [`fork`].
+//! checks that each new leader has its committed entries. If not, the group has a [`fork`]. For
+//! entries that it has purged, the leader shows the [`terms`] of its log.
 //!
 //! **Invariant:** a process tells others only positions that it has synced. So no crash makes it
 //! look like a reset host.
@@ -17,6 +18,7 @@ pub(crate) mod fork;
 pub(crate) mod fork_guard;
 pub(crate) mod runs;
 pub(crate) mod stamp;
+pub(crate) mod terms;
 pub(crate) mod witness;
 
 use std::collections::BTreeSet;

@@ -146,6 +146,7 @@ fn requests() -> Vec<PeerRequest> {
                 last: EntryProof::Held {
                     term: 3,
                     hash: Some(300),
+                    origin: None,
                 },
             },
         },

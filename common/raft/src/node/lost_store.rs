@@ -23,8 +23,10 @@ pub const STORE: &str = "raft";
 const AWAY: &str = "raft.lost";
 /// This file exists if the process ever had a store.
 const BEGUN: &str = "raft.begun";
+/// The file of a store that holds the number of its last synced batch.
+pub const LOG_MARK: &str = "log.mark";
 /// Files that every store has from its first start on.
-const FIRST_FILES: [&str; 2] = ["log", "log.mark"];
+const FIRST_FILES: [&str; 2] = ["log", LOG_MARK];
 
 /// Records durably that this process has a store. Call it before the process answers requests.
 pub async fn note_begun(dir: &Path) -> Result<(), StartError> {

@@ -134,7 +134,7 @@ impl NodeBuilder {
             pins: Arc::default(),
             digests: self.digests,
             comparisons: scrub::Comparisons::default(),
-            troubles: parking_lot::Mutex::default(),
+            findings: parking_lot::Mutex::default(),
         });
         let elections = tokio::spawn(elections(begun, votes_from, self.config.timing));
         let maintenance = tokio::spawn(maintenance::run(Arc::downgrade(&shared)));

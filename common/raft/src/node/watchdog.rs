@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Weak;
 use std::time::Duration;
 
-use eggs_proto::replicas::{ReplicaTrouble, TROUBLES_MAX, TroubleKind};
+use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, TROUBLES_MAX, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
 
 use crate::Group;
@@ -52,6 +52,9 @@ impl GoalPursuit {
 struct FollowerWatch {
     log: GoalPursuit,
     silent_rounds: u32,
+    /// This process has started without the follower, and has not seen its log since. That log may
+    /// have entries that the group has lost, so health must not be `ok` when the follower returns.
+    is_unknown: bool,
 }
 
 #[derive(Debug, Default)]
@@ -63,8 +66,11 @@ struct GroupWatch {
 /// Updates the troubles of the node until it is dropped.
 pub(crate) async fn run(node: Weak<NodeInner>) {
     let mut watches: BTreeMap<GroupId, GroupWatch> = BTreeMap::new();
+    // The first round is at once, so that a restart does not interrupt the report of a fork.
+    let mut rounds = tokio::time::interval(ROUND);
+    rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        tokio::time::sleep(ROUND).await;
+        rounds.tick().await;
         let Some(node) = node.upgrade() else {
             return;
         };
@@ -77,7 +83,14 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         }
         troubles.sort_by_key(|trouble| trouble.kind);
         troubles.truncate(TROUBLES_MAX);
-        *node.troubles.lock() = troubles;
+        let led = node.groups.iter().filter(|group| group.is_leader());
+        let mut equal: Vec<GroupId> = led.map(Group::id).collect();
+        equal.retain(|group| node.comparisons.is_equal(*group));
+        *node.findings.lock() = ReplicaReport {
+            position: None,
+            troubles,
+            equal,
+        };
     }
 }
 
@@ -92,6 +105,7 @@ impl GroupWatch {
         let (applied, committed) = (end(status.applied), end(status.committed));
         if status.leader != Some(own) {
             self.followers.clear();
+            node.comparisons.forget(group.id());
             let is_late = self.applied.is_late(applied, committed);
             return Vec::from_iter(is_late.then_some((own, TroubleKind::Lags)));
         }
@@ -110,7 +124,10 @@ impl GroupWatch {
             silent += usize::from(is_silent);
             let matched = status.progress.get(&peer).and_then(|known| known.matched);
             let is_late = watch.log.is_late(end(matched), committed);
-            if is_late || is_silent || (is_alive && group.replica.catch_ups.contains(peer)) {
+            watch.is_unknown =
+                matched.is_none() && (watch.is_unknown || node.monitor.heard(peer).is_none());
+            let catches_up = is_alive && group.replica.catch_ups.contains(peer);
+            if is_late || is_silent || catches_up || watch.is_unknown {
                 found.push((peer, TroubleKind::Lags));
             }
         }

@@ -1,4 +1,4 @@
-//! Tells the registry about refused writes and changed policies, for its health report (ADR 74).
+//! Tells the registry about refused and degraded writes, and changed policies (ADR 74).
 
 use std::mem::discriminant;
 use std::sync::Arc;
@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use eggs_cluster::ClusterClient;
 use eggs_proto::damage::{DataNews, RefusedWrite};
-use eggs_proto::shard::{AddExtent, ClearPolicy, CreateWithExtent, SetPolicy, ShardChange};
+use eggs_proto::shard::{
+    AddExtent, ClearPolicy, ContentChange, CreateWithExtent, LastContent, SetPolicy, ShardChange,
+};
 use eggs_proto::{ClusterMap, ExtentLayout, InodeId, PolicyKind, Refusal};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -25,6 +27,8 @@ pub(super) enum WatchedChange {
     OtherDisks,
     /// The extent or class policy of a directory below the root changes.
     Policy,
+    /// A writer completes extents without a proof for each block.
+    DegradedWrite,
 }
 
 impl WatchedChange {
@@ -33,7 +37,28 @@ impl WatchedChange {
             let places_blocks = matches!(kind, PolicyKind::Extent | PolicyKind::Class);
             (dir != InodeId::ROOT && places_blocks).then_some(Self::Policy)
         };
+        let degraded = |last: &LastContent| match last {
+            LastContent::Proofs(extents) => {
+                let mut proofs = extents.iter().flat_map(|extent| &extent.proofs);
+                proofs.any(Option::is_none).then_some(Self::DegradedWrite)
+            }
+            LastContent::Inline(_) => None,
+        };
         match change {
+            ShardChange::Publish(publish) => degraded(&publish.content),
+            ShardChange::SaveDraft(draft) => degraded(&draft.content.last),
+            ShardChange::Commit(commit) => {
+                let (ContentChange::Extend { content, .. }
+                | ContentChange::Replace { content, .. }) = &commit.change
+                else {
+                    return None;
+                };
+                degraded(&content.last)
+            }
+            ShardChange::CertifyExtent(extent) => {
+                let lacks_proof = extent.proofs.iter().any(Option::is_none);
+                lacks_proof.then_some(Self::DegradedWrite)
+            }
             // A writer that has excluded disks asks again without exclusions.
             ShardChange::AddExtent(AddExtent { extent, .. })
             | ShardChange::CreateWithExtent(CreateWithExtent { extent, .. }) => {
@@ -55,6 +80,7 @@ impl WatchedChange {
                 DataNews::Refused(RefusedWrite::of_extent(map, layout.scheme, bytes))
             }),
             Self::OtherDisks => lacks_space.then_some(DataNews::Refused(RefusedWrite::DisksFailed)),
+            Self::DegradedWrite => refusal.is_none().then_some(DataNews::DegradedWrite),
             Self::Policy => refusal.is_none().then_some(DataNews::OtherPolicy),
         }
     }

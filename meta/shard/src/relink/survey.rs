@@ -1,6 +1,7 @@
 //! Compares the rows of a shard with the blocks on the disks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use eggs_machine::{Fault, StoredNumber, Table, from_bytes};
 use eggs_proto::forward::ExtentFingerprint;
@@ -54,7 +55,8 @@ pub struct ShardSurvey {
     pub(super) listed: BTreeMap<BlockPlace, (u64, BlockOwner)>,
     /// By their first blocks.
     pub(super) incomplete: BTreeMap<BlockId, IncompleteExtent>,
-    pub(super) next_block: u64,
+    /// The counters of the blocks that the shard has issued.
+    issued: Range<u64>,
     pub(super) relinks: u64,
     transients: BTreeSet<InodeId>,
     versions: BTreeMap<InodeId, InodeId>,
@@ -78,7 +80,10 @@ impl ShardSurvey {
     pub fn add_row(&mut self, table: u8, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         match (Table(table), key) {
             (keys::COUNTERS, keys::USAGE) => {
-                self.next_block = from_bytes::<ShardCounters>(value)?.next_block;
+                self.issued.end = from_bytes::<ShardCounters>(value)?.next_block;
+            }
+            (keys::COUNTERS, keys::FIRST_BLOCK) => {
+                self.issued.start = from_bytes::<StoredNumber>(value)?.0;
             }
             (keys::COUNTERS, keys::RELINKS) => self.relinks = from_bytes::<StoredNumber>(value)?.0,
             (keys::INODES, _) => self.add_inode(keys::parse_inode(key)?, &from_bytes(value)?),
@@ -250,9 +255,9 @@ impl ShardSurvey {
         })
     }
 
-    /// Returns false for a block of a state that this one does not descend from. An empty shard
-    /// that waits for its restore has issued none.
-    pub(super) const fn has_issued(&self, block: BlockId) -> bool {
-        block.0 >> 8 < self.next_block
+    /// Returns false for a block of a state that this one does not descend from. That includes all
+    /// blocks of the backup while the shard waits for its restore.
+    pub(super) fn has_issued(&self, block: BlockId) -> bool {
+        self.issued.contains(&(block.0 >> 8))
     }
 }

@@ -3,7 +3,7 @@
 //! Blocks have no bytes here. A checksum stands for a range of one of a few endless streams, so a
 //! test can tell whether a file has the right bytes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::{MemoryStore, StateMachine as _};
 use eggs_proto::forward::{ContentPiece, ExtentFingerprint};
@@ -480,4 +480,22 @@ fn a_sweep_frees_nothing_before_the_restore_or_across_a_relink() {
     let (relinks, blocks) = (early.relinks, early.unnamed);
     let refused = test.bench.serve(DiscardUnnamed { relinks, blocks });
     assert_eq!(refused, Err(Refusal::Changed));
+}
+
+#[test]
+fn a_write_before_the_restore_neither_reuses_nor_frees_blocks_of_the_backup() {
+    let mut test = RestoreBench::new();
+    test.bench.date_ahead_ms = 1_800_000_000_000;
+    test.create(0, SCHEMES[1]);
+    let backup = std::mem::take(&mut test.bench.store);
+    test.bench.date_ahead_ms += 1000;
+    test.create(1, SCHEMES[1]);
+    let numbers = test.disks.keys().map(|(_, block)| *block);
+    assert_eq!(numbers.collect::<BTreeSet<_>>().len(), 6);
+    let early = test.plan();
+    assert_eq!((early.unnamed.len(), early.spared), (0, 3));
+
+    test.restore(backup);
+    let restored = test.plan();
+    assert_eq!((restored.unnamed.len(), restored.steps.len()), (3, 0));
 }

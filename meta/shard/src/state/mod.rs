@@ -27,7 +27,10 @@ mod versions;
 mod xattrs;
 
 use eggs_machine::bugs::{Bug, impurity, planted};
-use eggs_machine::{ApplyContext, Fault, Store, StoreRead, Stored, from_bytes, to_bytes};
+use eggs_machine::{
+    ApplyContext, Fault, IdSpace, Store, StoreRead, Stored, StoredNumber, dated_id, from_bytes,
+    to_bytes,
+};
 use eggs_proto::{BlockId, InodeId, InodeKind, Name, ShardId, Time};
 
 use crate::keys;
@@ -172,7 +175,16 @@ impl<'a> ShardState<'a> {
     }
 
     /// Returns a new block number. No other block has had it.
+    ///
+    /// The first number grows with the date. An empty shard may wait for its restore, and must not
+    /// reuse the numbers of the lost state: it would erase those blocks, or pass for them.
     pub(crate) fn fresh_block(&mut self) -> BlockId {
+        if self.counters.next_block == 1
+            && let Some(first) = dated_id(1, IdSpace::Wide, self.date)
+        {
+            self.counters.next_block = first;
+            self.put(keys::COUNTERS, keys::FIRST_BLOCK, &StoredNumber(first));
+        }
         let counter = self.counters.next_block;
         self.counters.next_block = counter.wrapping_add(1);
         BlockId::new(self.shard, counter)

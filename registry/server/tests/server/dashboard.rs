@@ -138,7 +138,7 @@ async fn a_browser_shows_the_cluster() {
 
     let page = dom(&format!("{url}#/hosts/127.0.0.1?filter=stale")).await;
     assert!(page.contains("d15c000000000006") && !page.contains("d15c000000000008"));
-    assert_eq!(count(&page, ">stale, heard "), 2);
+    assert_eq!(count(&page, ">stale, "), 2);
     assert!(page.contains("127.0.0.1:12004") && page.contains(">eggscdc<"));
     keep_pictures(replicas.http(0), "32", "127.0.0.1").await;
     all.cancel();

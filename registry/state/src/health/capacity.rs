@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use eggs_proto::registry::{HealthFinding, SchemeInUse, Severity};
+use eggs_proto::work::WorkKind;
 use eggs_proto::{Scheme, StorageClass};
 
+use super::data::resume_or;
 use super::finding;
 use super::services::{domains_of, silent_node};
 use crate::{ClassTotals, ClusterTotals, ClusterView, FillLevel, SchemeNeeds};
@@ -51,7 +53,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         let least = demands
             .get(class)
             .map_or(1, |demand| demand.hardest.blocks_min());
-        check_space(*class, least, of_class, findings);
+        let remedy = resume_or(&view.data, WorkKind::Collect, "eggscli du /");
+        check_space((*class, least), of_class, remedy, findings);
     }
 }
 
@@ -124,9 +127,9 @@ fn check_domains(
 
 /// Checks classes without recent writes, too. A write needs `least` failure domains.
 fn check_space(
-    class: StorageClass,
-    least: usize,
+    (class, least): (StorageClass, usize),
     totals: &ClassTotals,
+    remedy: String,
     findings: &mut Vec<HealthFinding>,
 ) {
     let healthy = totals.domains_writable;
@@ -139,7 +142,7 @@ fn check_space(
             [
                 format!("the {class} disks are full"),
                 "writes fail with ENOSPC; deleted files give their space back when their snapshots expire".into(),
-                "eggscli du /".into(),
+                remedy,
             ],
         ));
     } else if healthy > 0 && level == FillLevel::NearlyFull {
@@ -149,7 +152,7 @@ fn check_space(
             [
                 format!("less than 5 % of the {class} disks can still be written"),
                 "writes will fail with ENOSPC when it is used up; add disks, or delete files and wait until their snapshots expire".into(),
-                "eggscli du /".into(),
+                remedy,
             ],
         ));
     }

@@ -1,5 +1,8 @@
-//! Checks for processes whose wall clock disagrees with the date of the cluster.
+//! Checks for processes whose wall clock disagrees with the date of the cluster, and for the
+//! dates that wrong clocks have left.
 
+use eggs_proto::CLOCK_SKEW_MS_MAX;
+use eggs_proto::clock::ClockSkew;
 use eggs_proto::registry::{HealthFinding, Severity};
 
 use super::finding;
@@ -12,6 +15,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         .map(|(node, skew)| format!("{node} ({skew})"))
         .collect();
     if named.is_empty() {
+        // A repair needs right clocks, so their correction comes first.
+        findings.extend(future_dates(view));
         return;
     }
     let processes = count(named.len(), "process has", "processes have");
@@ -25,4 +30,20 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             "eggscli clock status".into(),
         ],
     ));
+}
+
+/// The finding ends by itself if the step was the error, and the clocks return.
+fn future_dates(view: &ClusterView) -> Option<HealthFinding> {
+    let (before, now) = (view.data.stepped_back_from, view.map.time);
+    let step = ClockSkew::of(before, now).filter(|_| before.ms_since(now) > CLOCK_SKEW_MS_MAX)?;
+    Some(finding(
+        Severity::Degraded,
+        "DATES_IN_FUTURE",
+        [
+            format!("the date of the cluster has stepped back; files may be dated {step}"),
+            "no data are lost; if the clocks are wrong now, correct them instead of the dates"
+                .into(),
+            "eggscli clock repair --cluster-secret-file FILE".into(),
+        ],
+    ))
 }

@@ -28,7 +28,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             Severity::Degraded,
             "DISK_ROLLED_BACK",
             [
-                format!("returned in an older state, or as a copy: {disks}"),
+                format!("lost blocks, or returned in an older state or as a copy: {disks}"),
                 "files may lack blocks until the collector has rebuilt them".into(),
                 "eggscli gc status".into(),
             ],

@@ -2,10 +2,11 @@
 
 use eggs_proto::damage::RefusedWrite;
 use eggs_proto::registry::{HealthFinding, Severity};
+use eggs_proto::work::WorkKind;
 use eggs_proto::{PLACEMENT_SLACK_BYTES, SHARD_COUNT};
 
 use super::finding;
-use super::words::count;
+use super::words::{count, list};
 use crate::{ClusterView, DataView};
 
 const LIST_FILES: &str = "eggscli gc damaged";
@@ -15,11 +16,21 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let data = &view.data;
     findings.extend(unreadable(data));
     findings.extend(endangered(data));
+    findings.extend(unreachable(view));
     let is_explained = findings.iter().any(|found| {
         let explains = ["CLUSTER_FULL", "FAILURE_DOMAINS_BELOW_SCHEME"];
         found.severity == Severity::Down && explains.contains(&found.code.as_str())
     });
     findings.extend(data.refused.filter(|_| !is_explained).map(refused));
+}
+
+/// The remedy of a finding that background work ends, unless an operator has paused that work.
+pub(super) fn resume_or(data: &DataView, work: WorkKind, otherwise: &str) -> String {
+    if data.paused.contains(&work) {
+        format!("eggscli gc resume {work} --cluster-secret-file FILE")
+    } else {
+        otherwise.into()
+    }
 }
 
 /// `at least 3 files have`.
@@ -43,7 +54,7 @@ fn unreadable(data: &DataView) -> Option<HealthFinding> {
                 "{} lost more blocks than parity can replace",
                 files_have(data, number)
             ),
-            "reads of these files fail; unless their disks return, replace or delete the files"
+            "reads of damaged files fail; unless their disks return, replace or delete the files"
                 .into(),
             LIST_FILES.into(),
         ],
@@ -52,6 +63,7 @@ fn unreadable(data: &DataView) -> Option<HealthFinding> {
 
 fn endangered(data: &DataView) -> Option<HealthFinding> {
     let what = match (data.status.endangered, data.uncounted_shards) {
+        (0, 0) if data.has_degraded_write => "a file was just written with missing blocks".into(),
         (0, 0) => return None,
         (0, shards) => format!(
             "a disk with blocks is lost, and no collector has counted its files in {shards} of {SHARD_COUNT} shards"
@@ -67,7 +79,30 @@ fn endangered(data: &DataView) -> Option<HealthFinding> {
         [
             what,
             "these files survive fewer further losses until the collector has repaired them".into(),
-            LIST_FILES.into(),
+            resume_or(data, WorkKind::Repair, LIST_FILES),
+        ],
+    ))
+}
+
+/// Heartbeats do not prove that a server can be reached: its address may be wrong, or blocked.
+fn unreachable(view: &ClusterView) -> Option<HealthFinding> {
+    let mut nodes = view.data.unreachable.clone();
+    nodes.retain(|node| view.is_up(*node));
+    let first = view.map.node(*nodes.first()?)?;
+    Some(finding(
+        Severity::Degraded,
+        "SERVER_UNREACHABLE",
+        [
+            format!(
+                "{} heartbeats, but no answers to the collector: {}",
+                count(nodes.len(), "process sends", "processes send"),
+                list(&nodes)
+            ),
+            format!(
+                "clients may not reach its blocks; check that {} is its address, and the firewall",
+                first.address
+            ),
+            format!("tail DIR/log/{}.log", first.node),
         ],
     ))
 }
@@ -92,7 +127,7 @@ fn refused(cause: RefusedWrite) -> HealthFinding {
         RefusedWrite::DisksFailed => (
             Severity::Degraded,
             "disks that have space refused the blocks of a writer, or did not answer it".into(),
-            "such writes wait or fail with ENOSPC; the logs of the writer and the disks say why",
+            "such writes get less redundancy, wait, or fail with ENOSPC; the writer's log says why",
         ),
     };
     let remedy = "eggscli disk list".into();

@@ -30,7 +30,7 @@ use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
 use crate::ClusterView;
 
 /// The codes of all findings, those of the server included, in alphabetical order.
-pub const HEALTH_CODES: [&str; 37] = [
+pub const HEALTH_CODES: [&str; 39] = [
     "BACKUP_OLD",
     "BLOCK_SERVICE_FENCED",
     "BLOCK_SERVICE_SLOW",
@@ -40,6 +40,7 @@ pub const HEALTH_CODES: [&str; 37] = [
     "CLUSTER_NEARLY_FULL",
     "COPY_REFUSED",
     "DATA_UNREADABLE",
+    "DATES_IN_FUTURE",
     "DISK_MISSING",
     "DISK_MOVED",
     "DISK_NEARLY_FULL",
@@ -65,6 +66,7 @@ pub const HEALTH_CODES: [&str; 37] = [
     "REPLICA_LAGGING",
     "REPLICA_REBUILDING",
     "REPLICA_UNVERIFIED",
+    "SERVER_UNREACHABLE",
     "SLOW_GUARD",
     "STORAGE_CLASS_MISSING",
     "WRITES_REFUSED",

@@ -39,13 +39,24 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     // Any collector takes over the work of the others.
     let mut nodes = view.map.nodes.iter().map(|info| info.node);
     let one_runs = nodes.any(|node| node.role() == ProcessRole::Gc && view.is_up(node));
-    if let Some(first) = collectors.first().filter(|_| !one_runs) {
+    if !one_runs && (view.data.needs_collector || !collectors.is_empty()) {
+        let (first, what) = match collectors.first() {
+            Some(first) => (
+                *first,
+                format!("no collector is heard from: {}", list(&collectors)),
+            ),
+            None => (
+                NodeId::new(ProcessRole::Gc, 0),
+                "the cluster has no collector".into(),
+            ),
+        };
         findings.push(finding(
             Severity::Degraded,
             "GC_DOWN",
             [
-                format!("no collector is heard from: {}", list(&collectors)),
-                "deleted space does not come back and lost blocks are not made again".into(),
+                what,
+                "deleted space does not come back, and damage is neither reported nor repaired"
+                    .into(),
                 format!("eggsrun --dir DIR start {first}"),
             ],
         ));

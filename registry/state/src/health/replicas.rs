@@ -50,6 +50,8 @@ fn is_current(view: &ClusterView, reporter: NodeId, trouble: &ReplicaTrouble) ->
             let condition = GroupCondition::of(view, info);
             info.leader == Some(reporter) && condition <= GroupCondition::AtRisk
         }
+        // No comparison would end the finding for the only survivor of a group.
+        TroubleKind::Differs if info.replicas.len() == 1 => false,
         TroubleKind::Differs | TroubleKind::Lags | TroubleKind::Unverified => {
             view.is_up(reporter) && view.is_up(trouble.node)
         }

@@ -1,7 +1,7 @@
 //! Checks processes for space for metadata.
 
 use eggs_proto::registry::{HealthFinding, Severity, SpaceLevel};
-use eggs_proto::{GroupInfo, NodeId};
+use eggs_proto::{GroupInfo, NodeId, ProcessRole};
 
 use super::finding;
 use super::words::{count, list};
@@ -47,9 +47,25 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
                 least.available_bytes >> 20,
             ),
             affects,
-            "eggscli meta balance --cluster-secret-file FILE".into(),
+            if can_move_replica(view, *first, &short) {
+                "eggscli meta balance --cluster-secret-file FILE".into()
+            } else {
+                format!("df -h DIR/{first}")
+            },
         ],
     ));
+}
+
+/// Returns true if a shard server with space could take over a replica of this process.
+fn can_move_replica(view: &ClusterView, from: NodeId, short: &[NodeId]) -> bool {
+    let nodes = view.map.nodes.iter().map(|info| info.node);
+    let mut roomy = nodes.filter(|node| {
+        node.role() == ProcessRole::Shard && view.is_up(*node) && !short.contains(node)
+    });
+    let fits =
+        |group: &GroupInfo, to| group.replicas.contains(&from) && !group.replicas.contains(&to);
+    from.role() == ProcessRole::Shard
+        && roomy.any(|to| view.map.groups.iter().any(|group| fits(group, to)))
 }
 
 /// Returns true if the replicas with space are no majority.

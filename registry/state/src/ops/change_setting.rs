@@ -20,7 +20,7 @@ pub(crate) fn change_setting(
         known_identity(tx.store, identity)?.ok_or(Refusal::NotFound)?;
     }
     let mut settings = settings(tx.store)?;
-    settings.apply(change, tx.now)?;
+    settings.apply(change, tx.now, tx.cluster.observed_ms)?;
     tables::put(tx.store, SETTINGS, (), &SettingsRecord { settings });
     tx.advance_epoch();
     Ok(())

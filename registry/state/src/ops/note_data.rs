@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use eggs_proto::damage::{DataNews, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage};
+use eggs_proto::damage::{DataNews, EXAMPLES_MAX, RefusedWrite, SHARD_EXAMPLES_MAX, ShardDamage};
 use eggs_proto::registry::SchemeInUse;
 use eggs_proto::{GroupId, InvalidArgument, PolicyKind, Refusal, SHARD_COUNT, ShardId};
 
-use crate::data::{DamageRecord, DataRecord};
+use super::review_disk::{ReviewCause, begin_review};
+use crate::data::{DamageRecord, DataRecord, is_news};
 use crate::record::SchemeRecord;
 use crate::tables::{self, DAMAGE, DATA, SCHEMES};
 use crate::transaction::{CommandError, Transaction};
@@ -24,6 +25,13 @@ pub(crate) fn note_data(tx: &mut Transaction<'_>, news: DataNews) -> Result<(), 
             return Ok(());
         }
         DataNews::OtherPolicy => return forget_unfit_schemes(tx, &record),
+        DataNews::BlockAbsent(service) => {
+            if is_news(tx.store, &news)? && services::get(tx.store, service)?.is_some() {
+                begin_review(tx, service, ReviewCause::Behind)?;
+            }
+            return Ok(());
+        }
+        DataNews::Unreachable(nodes) => record.unreachable = (observed_ms, nodes),
         DataNews::Scrubbed(shards) => {
             record.scrubbed.resize(SHARD_COUNT, None);
             for shard in shards {
@@ -35,7 +43,9 @@ pub(crate) fn note_data(tx: &mut Transaction<'_>, news: DataNews) -> Result<(), 
             block_bytes,
         }) => record.no_room = Some((observed_ms, scheme, block_bytes)),
         DataNews::Refused(RefusedWrite::DisksFailed) => record.disks_failed_ms = Some(observed_ms),
+        DataNews::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
         DataNews::RootPolicies(policies) => record.root = policies,
+        DataNews::DatesRepaired => super::future_dates::repair_dates(tx, &mut record)?,
     }
     tables::put(tx.store, DATA, (), &record);
     Ok(())
@@ -49,7 +59,12 @@ fn is_valid(news: &DataNews) -> bool {
         }
         DataNews::Scrubbed(shards) => shards.len() <= SHARD_COUNT,
         DataNews::Refused(RefusedWrite::NoRoom { scheme, .. }) => scheme.is_valid(),
-        DataNews::Refused(RefusedWrite::DisksFailed) | DataNews::OtherPolicy => true,
+        DataNews::Unreachable(nodes) => nodes.len() <= EXAMPLES_MAX,
+        DataNews::Refused(RefusedWrite::DisksFailed)
+        | DataNews::OtherPolicy
+        | DataNews::BlockAbsent(_)
+        | DataNews::DegradedWrite
+        | DataNews::DatesRepaired => true,
         DataNews::RootPolicies(policies) => {
             policies.len() <= 2
                 && policies.iter().all(|policy| {

@@ -2,11 +2,13 @@
 
 use eggs_proto::damage::{DataNews, LostDisks, RefusedWrite, ShardDamage};
 use eggs_proto::registry::SchemeInUse;
+use eggs_proto::settings::SettingChange;
+use eggs_proto::work::WorkKind;
 use eggs_proto::{
     ExtentPolicy, ExtentRow, InodeId, InodeKind, InvalidArgument, Policy, Refusal, Scheme,
     ServiceState, ShardId, StorageClass,
 };
-use eggs_registry_state::{Beat, RegistryCommand, health, is_news};
+use eggs_registry_state::{Beat, RegistryCommand, health, is_news, observed_time, settings};
 
 use crate::support::{Registry, blocks, hdd, shard_node};
 
@@ -162,5 +164,91 @@ fn the_remedy_does_not_set_a_root_policy_that_fits_already() {
     note(&mut registry, root(Scheme { data: 4, parity: 2 }));
     assert_eq!(remedy(&registry), "eggscli policy list");
     note(&mut registry, DataNews::OtherPolicy);
+    assert_eq!(registry.codes(), NONE);
+}
+
+#[test]
+fn a_step_back_of_the_date_asks_for_a_repair() {
+    const DAY_MS: u64 = 86_400_000;
+    let (mut registry, beats) = Registry::healthy();
+    let step = |registry: &mut Registry, days: u64| {
+        registry.clock = days * DAY_MS;
+        registry.seconds(1, &beats);
+        registry.codes()
+    };
+    assert_eq!(step(&mut registry, 9), NONE);
+    assert_eq!(step(&mut registry, 5), NONE, "the cluster is new");
+    registry.seconds(10, &beats);
+    assert_eq!(step(&mut registry, 1), ["DATES_IN_FUTURE"]);
+    assert_eq!(step(&mut registry, 5), NONE, "the clocks were behind");
+    assert_eq!(step(&mut registry, 400), NONE);
+    let backup = RegistryCommand::ChangeSetting(SettingChange::NoteBackup);
+    registry.command(&backup).unwrap();
+    assert_eq!(step(&mut registry, 6), ["DATES_IN_FUTURE"]);
+    note(&mut registry, DataNews::DatesRepaired);
+    assert_eq!(registry.codes(), NONE);
+    assert_eq!(step(&mut registry, 9), ["BACKUP_OLD"]);
+}
+
+#[test]
+fn a_jump_of_the_date_does_not_change_a_pause() {
+    let (mut registry, beats) = Registry::healthy();
+    let (kind, ms) = (WorkKind::Collect, 5000);
+    let pause = RegistryCommand::ChangeSetting(SettingChange::Pause { kind, ms });
+    registry.command(&pause).unwrap();
+    for (clock, left_ms) in [(1 << 40, 4000), (1, 3000)] {
+        registry.clock = clock;
+        registry.seconds(1, &beats);
+        let until = settings(&registry.store).unwrap().work[&kind].paused_until;
+        let now = observed_time(&registry.store).unwrap();
+        assert_eq!(until.ms_since(now), left_ms);
+    }
+}
+
+#[test]
+fn an_absent_block_begins_one_review_of_its_disk() {
+    let (mut registry, _) = Registry::healthy();
+    note(&mut registry, DataNews::BlockAbsent(hdd(3)));
+    assert_eq!(registry.codes(), ["DISK_ROLLED_BACK"]);
+    let reviews = registry.view().reviews;
+    note(&mut registry, DataNews::BlockAbsent(hdd(3)));
+    assert_eq!(registry.view().reviews, reviews);
+}
+
+#[test]
+fn a_server_that_does_not_answer_counts_while_collectors_say_so() {
+    let (mut registry, beats) = Registry::healthy();
+    note(&mut registry, DataNews::Unreachable(vec![blocks(3)]));
+    registry.seconds(19, &beats);
+    assert_eq!(registry.codes(), ["SERVER_UNREACHABLE"]);
+    registry.seconds(1, &beats);
+    assert_eq!(registry.codes(), NONE);
+}
+
+#[test]
+fn a_cluster_in_use_needs_a_collector() {
+    let (mut registry, beats) = Registry::healthy();
+    uses(&mut registry, Scheme { data: 1, parity: 2 });
+    registry.seconds(120, &beats);
+    assert_eq!(registry.codes(), ["GC_DOWN"]);
+}
+
+#[test]
+fn the_remedy_resumes_a_paused_repair() {
+    let (mut registry, _) = Registry::healthy();
+    note(&mut registry, counted(1, 0, 5));
+    let mut view = registry.view();
+    view.data.paused.insert(eggs_proto::work::WorkKind::Repair);
+    let remedy = &health(&view).findings[0].remedy;
+    assert!(remedy.starts_with("eggscli gc resume repair"), "{remedy}");
+}
+
+#[test]
+fn a_degraded_write_counts_until_a_collector_has_looked() {
+    let (mut registry, beats) = Registry::healthy();
+    note(&mut registry, DataNews::DegradedWrite);
+    registry.seconds(19, &beats);
+    assert_eq!(registry.codes(), ["FILES_ENDANGERED"]);
+    registry.seconds(1, &beats);
     assert_eq!(registry.codes(), NONE);
 }

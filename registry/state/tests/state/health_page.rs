@@ -93,6 +93,13 @@ const CODES: &[Described] = &[
         action: "Start the `eggsblocks` processes that are down. If the collector had rebuilt the blocks of disks that will never return, tell the cluster: `eggscli disk set SERVICE decommissioned`.",
     },
     Described {
+        code: "DATES_IN_FUTURE",
+        severity: "degraded",
+        meaning: "The date of the cluster has stepped back.",
+        effect: "Files may have future dates.",
+        action: "[Check the clocks, and repair the dates](clocks.md#all-hosts-were-wrong).",
+    },
+    Described {
         code: "DISK_MISSING",
         severity: "degraded",
         meaning: "A running process finds its disk unmounted, emptied, replaced or hung.",
@@ -116,7 +123,7 @@ const CODES: &[Described] = &[
     Described {
         code: "DISK_ROLLED_BACK",
         severity: "degraded",
-        meaning: "A disk has returned in an older state, or as a copy.",
+        meaning: "A disk has lost a block, or has returned in an older state or as a copy.",
         effect: "Files may lack blocks until the collector has rebuilt them.",
         action: "Wait, and reset no other disk. `eggscli gc status` shows whether repair runs.",
     },
@@ -151,8 +158,8 @@ const CODES: &[Described] = &[
     Described {
         code: "GC_DOWN",
         severity: "degraded",
-        meaning: "No garbage collector has sent a heartbeat for 8 seconds.",
-        effect: "Deleted files keep their space, and lost blocks are not rebuilt.",
+        meaning: "No garbage collector has sent a heartbeat for 8 seconds, or the cluster never had one.",
+        effect: "Deleted files keep their space. Damage is neither reported nor repaired.",
         action: "`eggsrun --dir DIR start gc0`",
     },
     Described {
@@ -266,6 +273,13 @@ const CODES: &[Described] = &[
         meaning: "A running replica gave no digest in three comparisons.",
         effect: "Wrong rows in it would go unnoticed.",
         action: "Check its log, and the speed of its disk.",
+    },
+    Described {
+        code: "SERVER_UNREACHABLE",
+        severity: "degraded",
+        meaning: "A block server sends heartbeats, but does not answer the collector. `eggscli status` also reports shards that do not answer it.",
+        effect: "Clients may not reach these servers either.",
+        action: "Check `--advertise` and the firewall.",
     },
     Described {
         code: "SLOW_GUARD",

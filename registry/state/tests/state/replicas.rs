@@ -14,8 +14,8 @@ fn report(registry: &mut Registry, from: u32, troubles: &[(u32, TroubleKind)]) {
         kind: *kind,
     };
     let report = ReplicaReport {
-        position: None,
         troubles: troubles.iter().map(trouble).collect(),
+        ..ReplicaReport::default()
     };
     let node = shard_node(from);
     let command = RegistryCommand::NoteReplicas { node, report };
@@ -33,7 +33,6 @@ fn each_trouble_is_a_finding_until_the_next_report() {
     for (kind, code) in [
         (TroubleKind::Forked, "GROUP_FORKED"),
         (TroubleKind::Stalled, "GROUP_STALLED"),
-        (TroubleKind::Differs, "REPLICA_DIFFERS"),
         (TroubleKind::Lags, "REPLICA_LAGGING"),
         (TroubleKind::Unverified, "REPLICA_UNVERIFIED"),
     ] {
@@ -41,6 +40,24 @@ fn each_trouble_is_a_finding_until_the_next_report() {
         assert_eq!(registry.codes(), [code]);
     }
     report(&mut registry, 0, &[]);
+    assert!(registry.codes().is_empty());
+}
+
+#[test]
+fn a_difference_stays_until_a_leader_finds_the_group_equal() {
+    let (mut registry, _) = Registry::healthy();
+    report(&mut registry, 0, &[(2, TroubleKind::Differs)]);
+    report(&mut registry, 0, &[]);
+    for group in [8, 7] {
+        assert_eq!(registry.codes(), ["REPLICA_DIFFERS"]);
+        let report = ReplicaReport {
+            equal: vec![GroupId(group)],
+            ..ReplicaReport::default()
+        };
+        let node = shard_node(1);
+        let note = RegistryCommand::NoteReplicas { node, report };
+        registry.command(&note).unwrap();
+    }
     assert!(registry.codes().is_empty());
 }
 
@@ -85,7 +102,7 @@ fn a_report_without_a_position_keeps_the_known_one() {
     let (node, position) = (shard_node(1), Some(StorePosition { run: 3, batch: 4 }));
     let first = ReplicaReport {
         position,
-        troubles: Vec::new(),
+        ..ReplicaReport::default()
     };
     let note = RegistryCommand::NoteReplicas {
         node,

@@ -206,6 +206,7 @@ fn assert_command(remedy: &str) {
     let begins = [
         "eggsrun --dir DIR start ",
         "tail DIR/log/",
+        "df -h DIR/",
         "grep -i error DIR/log/",
         "eggscli ",
     ];

@@ -109,7 +109,7 @@ fn drain_the_last_host(cluster: &mut HandCluster) -> Result<()> {
         Ok(cluster.run(&line)?.ok()?.trim().parse()?)
     };
     eventually(BOUND, || {
-        // Two disks take over from each, and their frames have fewer headers.
+        // Five disks take over from two, and their frames have fewer headers.
         let (had, taken) = (bytes("3")?, bytes("012")?);
         ensure!(
             2 * taken > 3 * had,

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 use eggs_client::{Client, ClientError};
 use eggs_proto::meta::{MetaReply, MetaRequest, RestoreState, RestoreStep};
 use eggs_proto::registry::RegistryRequest;
+use eggs_proto::settings::SettingChange;
 use eggs_proto::{CallError, GroupId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
@@ -91,6 +92,10 @@ pub(crate) async fn restore(
         tight,
     };
     filling.run(&image).await?;
+    // The image is a backup of the present state. Further images may follow it from now on.
+    let noted = context.client.change_setting(SettingChange::NoteBackup);
+    let failed = |error| VerbFailure::remote("report the restore to", "the registry", &error);
+    noted.await.map_err(failed)?;
     let disks = filling.set_disks(&image).await;
     let content = if cluster == image.cluster {
         Some(relink(&context.client).await?)

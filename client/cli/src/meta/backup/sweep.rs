@@ -40,8 +40,8 @@ pub(in crate::meta) async fn sweep(
     )];
     if spared > 0 {
         lines.push(format!(
-            "{spared} further blocks stay: files may lack them (`eggscli meta relink`), or they are \
-             newer than the metadata (`eggscli meta restore`)"
+            "{spared} further blocks stay: files may lack them (`eggscli meta relink`), or they \
+             belong to other metadata (`eggscli meta restore`)"
         ));
     }
     if !absent.is_empty() {

@@ -8,7 +8,8 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use eggs_client::Client;
 use eggs_proto::image::{Digester, PieceId, for_each_row};
 use eggs_proto::meta::PinnedGroup;
-use eggs_proto::settings::SettingChange;
+use eggs_proto::registry::RegistryRequest;
+use eggs_proto::settings::{ClusterSettings, SettingChange};
 use eggs_proto::{GroupId, NodeId, ServiceState};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -54,6 +55,18 @@ pub(crate) async fn take(
     let copied = copy_all(client, &store, &cut, before.as_ref()).await;
     cut::unpin(client, pin).await;
     let (groups, stored) = copied?;
+    if let Some(before) = &before
+        && went_back(&before.groups, &groups)
+        && !has_backup(client).await?
+    {
+        let sentence = format!(
+            "this cluster was founded anew and lacks the files of image {}, so no image was added; \
+             type `eggscli meta restore {}`, or give another directory",
+            before.number,
+            dir.display()
+        );
+        return Err(VerbFailure::new(ExitStatus::Failed, sentence));
+    }
     let image = BackupImage {
         format: FORMAT,
         number: before.map_or(1, |before| before.number + 1),
@@ -81,6 +94,22 @@ pub(crate) async fn take(
     taken.show(context.format)?;
     noted.map_err(|error| VerbFailure::remote("report the backup to", "the registry", &error))?;
     failed.map_or(Ok(ExitStatus::Fine), Err)
+}
+
+/// Returns true if a shard or the coordinator has applied fewer entries than in an earlier image.
+/// The registry does not count, because it may be founded anew alone.
+fn went_back(before: &[GroupImage], now: &[GroupImage]) -> bool {
+    let pairs = before.iter().zip(now);
+    let mut pairs = pairs.filter(|(old, _)| old.group != GroupId::REGISTRY.0);
+    pairs.any(|(old, new)| new.index < old.index)
+}
+
+/// Returns false until a backup or a restore has ended. The timer may fire while an empty cluster
+/// waits for its restore. Its image would be the newest, which a restore takes by default.
+async fn has_backup(client: &Client) -> Result<bool, VerbFailure> {
+    let settings = client.registry::<ClusterSettings>(RegistryRequest::Settings);
+    let failed = |error| VerbFailure::remote("read", "the settings", &error);
+    Ok(settings.await.map_err(failed)?.last_backup.is_some())
 }
 
 /// Disks that are not active.

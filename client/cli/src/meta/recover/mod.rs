@@ -132,7 +132,8 @@ fn refusal(obstacle: &RecoveryObstacle) -> VerbFailure {
         ),
         RecoveryObstacle::NoSurvivor(groups) => format!(
             "no replica of {} answers; start all processes that are left, and check --registry \
-             and the secret. If none is left, use `eggscli meta restore`",
+             and the secret. The log of a process that runs says what it waits for. If none is \
+             left, use `eggscli meta restore`",
             preview::show_groups(groups)
         ),
     };

@@ -97,6 +97,17 @@ impl Comparisons {
         self.0.lock().get(&group).is_some_and(|f| f.is_open)
     }
 
+    /// True if the last comparison has ended, and has found all replicas equal.
+    pub(crate) fn is_equal(&self, group: GroupId) -> bool {
+        self.0.lock().get(&group).is_some_and(|f| !f.is_open)
+    }
+
+    /// Drops the findings about a group that has another leader. They would be outdated when this
+    /// node leads again, and the registry keeps the differences.
+    pub(crate) fn forget(&self, group: GroupId) {
+        self.0.lock().remove(&group);
+    }
+
     /// Judges the answers of all voters, and records the result.
     pub(crate) fn end(&self, group: GroupId, answers: &[(NodeId, DigestAnswer)]) -> ReplicaVerdict {
         let verdict = compare_digests(answers);
@@ -197,6 +208,10 @@ mod tests {
         assert_eq!(compare(&[7, 0, 7]), (true, vec![]));
         let unverified = (node(1), TroubleKind::Unverified);
         assert_eq!(compare(&[7, 0, 7]), (true, vec![unverified]));
+        assert!(!comparisons.is_equal(group));
         assert_eq!(compare(&[7, 7, 7]), (false, vec![]));
+        assert!(comparisons.is_equal(group));
+        comparisons.forget(group);
+        assert!(!comparisons.is_equal(group));
     }
 }

@@ -7,6 +7,7 @@
 //! | `facts` | group (2), `p` | running hash (8, little-endian), id of the last purged entry |
 //! | `facts` | group (2), `c` | id of a committed entry |
 //! | `facts` | group (2), `f` | id of the last entry when the log forked |
+//! | `facts` | group (2), `t` | the terms of the log at its last purge, in postcard |
 //! | `facts` | `runs` | the runs of batches, in postcard |
 //! | `facts` | `seen`, process (8) | the last known position of that peer, in postcard |
 //! | `facts` | `batch` | number (8), hash (8), little-endian |
@@ -56,6 +57,11 @@ pub(crate) fn forked_key(group: GroupId) -> [u8; 3] {
     [high, low, b'f']
 }
 
+pub(crate) fn terms_key(group: GroupId) -> [u8; 3] {
+    let [high, low] = group.0.to_be_bytes();
+    [high, low, b't']
+}
+
 pub(crate) fn seen_key(peer: NodeId) -> Vec<u8> {
     [SEEN_PREFIX, &peer.get().to_be_bytes()].concat()
 }
@@ -99,6 +105,7 @@ mod tests {
         assert_eq!(purged_key(GroupId(258)), [1, 2, b'p']);
         assert_eq!(committed_key(GroupId(258)), [1, 2, b'c']);
         assert_eq!(forked_key(GroupId(258)), [1, 2, b'f']);
+        assert_eq!(terms_key(GroupId(258)), [1, 2, b't']);
         let peer = NodeId::new(eggs_proto::ProcessRole::Shard, 3);
         assert_eq!(parse_seen_key(&seen_key(peer)), Some(peer));
         assert_eq!(first_hash(GroupId(0)), xxh64(&[0, 0], 0));

@@ -10,6 +10,7 @@ use xxhash_rust::xxh64::xxh64;
 
 use super::{GroupLog, RecoveredLog, keys};
 use crate::history::fork::{EntryProof, HistoryClaim, HistoryProof};
+use crate::history::terms::LogTerms;
 use crate::history::witness::ResetWitness;
 use crate::storage::codec;
 use crate::types::{LogId, Vote};
@@ -21,6 +22,7 @@ pub(super) struct LogMarks {
     forked_at: Mutex<Option<LogId>>,
     /// Saves the lock for all replicas that have never forked.
     has_forked: AtomicBool,
+    pub(super) terms: Mutex<LogTerms>,
 }
 
 impl LogMarks {
@@ -29,6 +31,7 @@ impl LogMarks {
             committed: Mutex::new(log.committed.filter(|id| Some(*id) <= log.last)),
             forked_at: Mutex::new(log.forked_at),
             has_forked: AtomicBool::new(log.forked_at.is_some()),
+            terms: Mutex::new(log.terms.clone()),
         }
     }
 }
@@ -92,17 +95,24 @@ impl GroupLog {
     }
 
     fn prove_entry(&self, index: u64) -> io::Result<EntryProof> {
+        let traced = || self.marks.terms.lock().at(index);
+        let held = |term: u64, hash| {
+            let known = traced().filter(|(known, _)| *known == term);
+            let origin = known.and_then(|(_, origin)| origin);
+            EntryProof::Held { term, hash, origin }
+        };
         if let Some(entry) = self.read(index, index.saturating_add(1), 0)?.first() {
             let hash = Some(xxh64(&codec::encode_entry(entry), 0));
-            let term = entry.log_id.leader_id.term;
-            return Ok(EntryProof::Held { term, hash });
+            return Ok(held(entry.log_id.leader_id.term, hash));
         }
         let Some(purged) = self.ends().0.filter(|purged| purged.index() >= index) else {
             return Ok(EntryProof::Missing);
         };
         let term = purged.leader_id.term;
         Ok(if purged.index() == index {
-            EntryProof::Held { term, hash: None }
+            held(term, None)
+        } else if let Some((term, origin)) = traced() {
+            EntryProof::Traced { term, origin }
         } else {
             EntryProof::Purged { term }
         })

@@ -9,6 +9,7 @@ use eggs_proto::GroupId;
 use super::durable_mark::DurableMark;
 use super::keys;
 use crate::StartError;
+use crate::history::terms::LogTerms;
 use crate::history::witness::RecordedPast;
 use crate::storage::codec;
 use crate::types::{LogId, Vote};
@@ -31,6 +32,7 @@ pub(crate) struct RecoveredLog {
     pub(crate) committed: Option<LogId>,
     /// The last entry when the log forked.
     pub(crate) forked_at: Option<LogId>,
+    pub(crate) terms: LogTerms,
 }
 
 /// Content of the whole store.
@@ -46,6 +48,13 @@ pub(crate) fn recover(db: &DB, promised: DurableMark) -> Result<RecoveredStore, 
     let began = Instant::now();
     let mut recovered = read_facts(db)?;
     check_mark(recovered.mark, promised)?;
+    for log in recovered.groups.values_mut() {
+        // The records show the later terms. The stored ones may have been truncated since.
+        log.terms.truncate(log.first);
+        if let Some(purged) = log.purged {
+            log.terms.purge(purged);
+        }
+    }
     let entries = family(db, keys::ENTRIES)?;
     for item in db.iterator_cf_opt(entries, once_through(), IteratorMode::Start) {
         let (key, value) = item.map_err(store_error)?;
@@ -112,6 +121,7 @@ fn check_record(
     if log.last.is_none() {
         log.first = index;
     }
+    log.terms.append(entry.log_id, record);
     log.last = Some(entry.log_id);
     log.hash = Some(hash);
     log.bytes += value.len() as u64;
@@ -152,6 +162,8 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
             b'v' => log.vote = Some(codec::decode_vote(&value).map_err(bad)?),
             b'c' => log.committed = Some(codec::decode_log_id(&value).map_err(bad)?),
             b'f' => log.forked_at = Some(codec::decode_log_id(&value).map_err(bad)?),
+            // Without them, the log only proves less.
+            b't' => log.terms = eggs_proto::decode(&value).unwrap_or_default(),
             b'p' => {
                 let (hash, id) = keys::split_hash(&value)
                     .ok_or_else(|| damage(group, 0, "the purge fact is too short"))?;

@@ -120,6 +120,7 @@ impl GroupLog {
             let record = codec::encode_entry(&entry);
             let hash = keys::next_hash(ends.hash, &record);
             bytes += record.len();
+            self.marks.terms.lock().append(entry.log_id, &record);
             ends.push(RecentEntry {
                 entry,
                 hash,
@@ -334,6 +335,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         {
             let mut ends = self.tail.lock();
             ends.cut(from);
+            self.marks.terms.lock().truncate(from);
             ends.last = last_log_id;
             ends.first = ends.first.min(from);
             ends.hash = hash;
@@ -356,6 +358,16 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
         } else {
             self.hash_at(index)?
         };
+        let terms = {
+            let mut terms = self.marks.terms.lock();
+            terms.purge(log_id);
+            LogChange::Fact {
+                key: keys::terms_key(self.group).to_vec(),
+                value: eggs_proto::encode(&*terms),
+            }
+        };
+        // They come first, so that no crash leaves a purge with older terms.
+        self.submit(terms, Completion::Ignored).await?;
         {
             let mut ends = self.tail.lock();
             ends.drop_upto(index);
