@@ -33,6 +33,8 @@ pub(crate) use scrape_targets::ScrapeTarget;
 
 /// Age from which the state counts as out of touch.
 const OLD: Duration = Duration::from_secs(10);
+/// While the state is younger, a missing leader may only be handing over to the next.
+const HANDOVER: Duration = Duration::from_secs(5);
 
 /// The state that one replica has applied.
 pub(crate) struct AppliedState {
@@ -103,7 +105,10 @@ impl AppliedState {
         if self.leader.is_none() || (self.is_leader && self.age > OLD) {
             findings.push(HealthFinding {
                 code: "REGISTRY_WITHOUT_LEADER".into(),
-                severity: Severity::Down,
+                severity: match self.age < HANDOVER {
+                    true => Severity::Degraded,
+                    false => Severity::Down,
+                },
                 what: "the registry has no leader".into(),
                 affects: "changes of the cluster map wait; an election takes about 3 s".into(),
                 remedy: format!("eggsrun --dir DIR status{}", eggs_registry_state::IF_LOST),

@@ -114,7 +114,7 @@ impl DataView {
             unreachable.clear();
         }
         let work = crate::settings(store)?.work.into_iter();
-        let paused = work.filter(|(_, setting)| setting.paused_until > map.time);
+        let paused = work.filter(|(_, setting)| setting.paused_until.0 > cluster.observed_ms);
         let is_recent = |at_ms| cluster.observed_ms.saturating_sub(at_ms) < DEGRADED_WRITE_MS;
         Ok(Self {
             has_degraded_write: record.degraded_write_ms.is_some_and(is_recent),

@@ -237,9 +237,11 @@ fn a_cluster_in_use_needs_a_collector() {
 fn the_remedy_resumes_a_paused_repair() {
     let (mut registry, _) = Registry::healthy();
     note(&mut registry, counted(1, 0, 5));
-    let mut view = registry.view();
-    view.data.paused.insert(eggs_proto::work::WorkKind::Repair);
-    let remedy = &health(&view).findings[0].remedy;
+    let (kind, ms) = (WorkKind::Repair, 5000);
+    let pause = RegistryCommand::ChangeSetting(SettingChange::Pause { kind, ms });
+    registry.clock += 60_000; // the date is far ahead of the observed time
+    registry.command(&pause).unwrap();
+    let remedy = &health(&registry.view()).findings[0].remedy;
     assert!(remedy.starts_with("eggscli gc resume repair"), "{remedy}");
 }
 

@@ -242,7 +242,7 @@ const CODES: &[Described] = &[
     Described {
         code: "REGISTRY_WITHOUT_LEADER",
         severity: "down",
-        meaning: "The registry has no leader.",
+        meaning: "The registry has no leader. For the first five seconds, that is only `degraded`.",
         effect: "Files stay usable. Changes of the cluster map wait.",
         action: "`eggsrun --dir DIR status`, then start the registry processes that are down. If a majority is lost for good, [recover from the survivors](lost-quorum.md).",
     },
