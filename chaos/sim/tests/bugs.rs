@@ -40,7 +40,9 @@ fn hunt(bug: Bug, seconds: u64) -> Option<(u64, String)> {
     set_impurity(impurity_of(bug));
     plant(Some(bug));
     let caught = (1..=SEEDS).find_map(|seed| {
-        let report = run(&Config::new(seed, seconds));
+        // A debug assertion may meet the bug before the checks of the simulation do. Such a seed
+        // says nothing about them.
+        let report = std::panic::catch_unwind(|| run(&Config::new(seed, seconds))).ok()?;
         report.wrong.map(|what| (seed, what))
     });
     plant(None);

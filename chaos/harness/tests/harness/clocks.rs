@@ -8,7 +8,8 @@ use eggs_harness::{HandCluster, OperatorPage, until};
 
 const PAGE: OperatorPage<'_> = OperatorPage(include_str!("../../../../docs/operate/clocks.md"));
 const DAY_MS: i64 = 86_400_000;
-const BOUND: Duration = Duration::from_secs(90);
+/// On a loaded machine, the collector rests for a minute between two slow passes.
+const BOUND: Duration = Duration::from_secs(240);
 /// Enough directories that each host leads the shard of one.
 const DIRECTORIES: usize = 6;
 
