@@ -30,6 +30,7 @@ macro_rules! pin {
 
 mod audit;
 mod basics;
+mod blocks;
 mod damage;
 mod identities;
 mod kernel_codec;

@@ -1,0 +1,114 @@
+//! Messages of block services.
+
+use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, DamagedBlock};
+use eggs_proto::*;
+use expect_test::expect;
+
+use crate::values::{BLOCK, FACTS, FILE, SERVICE, TAG};
+use crate::{bytes_of, hex};
+
+#[test]
+fn blocks() {
+    let (service, block) = (SERVICE, BLOCK);
+    pin!(
+        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, ReadKnown, Locate, Describe, StoreForwards, ReadForwards],
+        [
+            BlockRequest::Write { facts: FACTS, expiry: Time(1), certificate: TAG },
+            BlockRequest::Read { service, block, page: 1, pages: 2 },
+            BlockRequest::Erase { facts: FACTS, write_expiry: Time(1), certificate: TAG },
+            BlockRequest::Check { service, block },
+            BlockRequest::List { service, after: Some(BLOCK), limit: 1 },
+            BlockRequest::Report { service, block, file: FILE, offset: 1 },
+            BlockRequest::Damaged { service },
+            BlockRequest::ReadKnown { service, block, checksum: Checksum(11), page: 1, pages: 2 },
+            BlockRequest::Locate { service, blocks: vec![block] },
+            BlockRequest::Describe { service, blocks: vec![block] },
+            BlockRequest::StoreForwards { service, forwards: vec![crate::values::forward()] },
+            BlockRequest::ReadForwards { service, from: 1 },
+        ],
+        expect![[r#"
+            Write 00090a80200b0108080808080808080808080808080808
+            Read 01090a0102
+            Erase 02090a80200b0108080808080808080808080808080808
+            Check 03090a
+            List 0409010a01
+            Report 05090a818680808080800801
+            Damaged 0609
+            ReadKnown 07090a0b0102
+            Locate 0809010a
+            Describe 0909010a
+            StoreForwards 0a09010181868080808080080101000180200101020302010100018020010405
+            ReadForwards 0b0901
+        "#]]
+    );
+    pin!(
+        BlockReply[Written, Pages, Erased, Checked, Blocks, Noted, Damaged, Positions, Described, Forwards],
+        [
+            BlockReply::Written { proof: TAG },
+            BlockReply::Pages { checksums: vec![Checksum(1)] },
+            BlockReply::Erased { proof: TAG },
+            BlockReply::Checked { checksum: Checksum(1), size: 2 },
+            BlockReply::Blocks { blocks: vec![(BLOCK, 1)], more: true },
+            BlockReply::Noted,
+            BlockReply::Damaged { blocks: vec![DamagedBlock { service, block, file: FILE, offset: 1 }] },
+            BlockReply::Positions { positions: vec![1] },
+            BlockReply::Described { checksums: vec![Some(Checksum(1)), None] },
+            BlockReply::Forwards { forwards: vec![crate::values::forward()], next: Some(1) },
+        ],
+        expect![[r#"
+            Written 0008080808080808080808080808080808
+            Pages 010101
+            Erased 0208080808080808080808080808080808
+            Checked 030102
+            Blocks 04010a0101
+            Noted 05
+            Damaged 0601090a818680808080800801
+            Positions 070101
+            Described 0802010100
+            Forwards 090101818680808080800801010001802001010203020101000180200104050101
+        "#]]
+    );
+    pin!(
+        BlockRefusal[
+            NotFound, WrongService, BadCertificate, Expired, BadPayload, WasErased, BadRange,
+            NoSpace, DiskFailed, Damaged, Overloaded, Forbidden, Malformed, Unreadable, Unsupported,
+            Denied,
+        ],
+        [
+            BlockRefusal::NotFound,
+            BlockRefusal::WrongService,
+            BlockRefusal::BadCertificate,
+            BlockRefusal::Expired,
+            BlockRefusal::BadPayload,
+            BlockRefusal::WasErased,
+            BlockRefusal::BadRange,
+            BlockRefusal::NoSpace,
+            BlockRefusal::DiskFailed("x".into()),
+            BlockRefusal::Damaged,
+            BlockRefusal::Overloaded,
+            BlockRefusal::Forbidden,
+            BlockRefusal::Malformed,
+            BlockRefusal::Unreadable,
+            BlockRefusal::Unsupported,
+            BlockRefusal::Denied("x".into()),
+        ],
+        expect![[r#"
+            NotFound 00
+            WrongService 01
+            BadCertificate 02
+            Expired 03
+            BadPayload 04
+            WasErased 05
+            BadRange 06
+            NoSpace 07
+            DiskFailed 080178
+            Damaged 09
+            Overloaded 0a
+            Forbidden 0b
+            Malformed 0c
+            Unreadable 0d
+            Unsupported 0e
+            Denied 0f0178
+        "#]]
+    );
+}
