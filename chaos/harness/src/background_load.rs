@@ -30,8 +30,9 @@ impl BackgroundLoad {
             let outcome = act(&mover);
             mover.stop.store(true, Ordering::Relaxed);
             let count = worker.join().expect("the worker does not panic");
-            outcome?;
-            count.context("an error reached the application")
+            // An error of the load comes first, because `act` then waits for the load in vain.
+            let count = count.context("an error reached the application")?;
+            outcome.map(|()| count)
         })
     }
 
