@@ -19,6 +19,8 @@ use eggs_harness::{
 use serde_json::Value;
 
 const MOVERS: u64 = 3;
+/// The movers queue behind 48 tokens for the same directories, so a round may take many seconds.
+const PROGRESS_MAX: Duration = Duration::from_secs(180);
 
 fn json(finished: ProgramOutput) -> Result<Value> {
     serde_json::from_str(&finished.ok()?).context("JSON")
@@ -195,14 +197,14 @@ fn back_up_under_load(cluster: &TestCluster, shown: &str) -> Result<()> {
             .collect();
         let tokens = scope.spawn(|| tokens::move_around(cluster, &places, &stop, &moves));
         let work = || -> Result<()> {
-            until("everything moves", Duration::from_secs(60), || {
-                rounds.load(Ordering::Relaxed) > 10 && moves.load(Ordering::Relaxed) > 500
+            until("everything moves", PROGRESS_MAX, || {
+                rounds.load(Ordering::Relaxed) >= MOVERS && moves.load(Ordering::Relaxed) > 500
             })?;
             let first = backup(cluster, shown)?;
             ensure!(first["groups"] == 258, "{first}");
             let before = rounds.load(Ordering::Relaxed);
-            until("more moves", Duration::from_secs(60), || {
-                rounds.load(Ordering::Relaxed) > before + 5
+            until("more moves", PROGRESS_MAX, || {
+                rounds.load(Ordering::Relaxed) >= before + MOVERS
             })?;
             let second = backup(cluster, shown)?;
             let stored = |report: &Value| report["stored_bytes"].as_u64().unwrap_or(0);

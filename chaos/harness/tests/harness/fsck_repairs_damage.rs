@@ -148,7 +148,7 @@ impl Vandal {
         Ok(self.client.set_attributes(dir, change).await.map(drop)?)
     }
 
-    /// A name of a directory that does not exist: what a person has to decide about.
+    /// Adds a name of a directory that does not exist.
     async fn dangle(&self) -> Result<()> {
         let adopt = ShardRepair::Adopt {
             dir: self.home,
@@ -330,10 +330,7 @@ fn what_spans_shards_is_found_and_mended() -> Result<()> {
     let (code, left) = report(&cluster, &repair)?;
     let found = findings(&left)?;
     ensure!(found.keys().eq(["name-without-inode"].iter()), "{left:#}");
-    ensure!(
-        found["name-without-inode"]["repairable"] == false,
-        "{left:#}"
-    );
-    ensure!(code == Some(4), "{code:?}");
+    ensure!(found["name-without-inode"]["repaired"] == true, "{left:#}");
+    ensure!(code == Some(0), "{code:?}");
     cluster.wait_healthy()
 }

@@ -66,8 +66,9 @@ async fn votes_at_once_when_pristine_and_after_a_silence_when_not() {
     node.crash().await;
     drop(node);
 
-    let start_of_silence = tokio::time::Instant::now();
     let node = start(dir.path()).await;
+    // The silence has begun during the start, which may take long.
+    let started = tokio::time::Instant::now();
     for request in [
         PeerRequest::Vote(request(60)),
         PeerRequest::PreVote(request(60)),
@@ -77,7 +78,7 @@ async fn votes_at_once_when_pristine_and_after_a_silence_when_not() {
             PeerResponse::VotesPaused
         ));
     }
-    tokio::time::sleep_until(start_of_silence + std::time::Duration::from_millis(1_700)).await;
+    tokio::time::sleep_until(started + std::time::Duration::from_millis(1_700)).await;
     let answer = ask(&node, &PeerRequest::Vote(request(70))).await;
     assert!(matches!(answer, PeerResponse::Vote(given) if given.vote_granted));
     node.crash().await;
