@@ -323,6 +323,7 @@ enum {
 	wire_shard_query_is_directory_at_level = 19,
 	wire_shard_query_is_test_lock = 20,
 	wire_shard_query_is_owners = 21,
+	wire_shard_query_is_list_sorted = 22,
 };
 
 struct wire_shard_query {
@@ -887,6 +888,8 @@ enum {
 	wire_shard_change_is_mark_blocks = 59,
 	wire_shard_change_is_relink_extent = 60,
 	wire_shard_change_is_discard_unnamed = 61,
+	wire_shard_change_is_mark_deleted = 62,
+	wire_shard_change_is_discard_version = 63,
 };
 
 struct wire_shard_change {
@@ -1402,6 +1405,7 @@ enum {
 	wire_shard_reply_is_recall = 30,
 	wire_shard_reply_is_watched = 31,
 	wire_shard_reply_is_owners = 32,
+	wire_shard_reply_is_sorted = 33,
 };
 
 struct wire_shard_reply {

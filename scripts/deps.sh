@@ -62,6 +62,9 @@ for part in "$@"; do
         need_crate pjdfstest 0.2.2
         need_crate fsx 0.3.2
         ;;
+    s3)
+        need javac default-jdk-headless
+        ;;
     fuzz)
         need_crate cargo-fuzz 0.13.2
         ;;

@@ -17,7 +17,7 @@ export AWS_ENDPOINT_URL=http://127.0.0.1:9000 AWS_REGION=us-east-1 AWS_ACCESS_KE
 
 ip link set lo up
 eggsrun --dir "$WORK/cluster" --daemon >"$WORK/start.log" 2>&1 || { cat "$WORK/start.log" && exit 1; }
-(umask 077 && printf '[[key]]\nid = "test"\nsecret = "%s"\n' "$AWS_SECRET_ACCESS_KEY" >"$WORK/keys.toml")
+(umask 077 && printf 'public-buckets = ["public"]\n[[key]]\nid = "test"\nsecret = "%s"\n' "$AWS_SECRET_ACCESS_KEY" >"$WORK/keys.toml")
 eggss3 --keys "$WORK/keys.toml" 2>"$WORK/s3.log" &
 curl -s -o /dev/null --retry 6 --retry-connrefused "$AWS_ENDPOINT_URL"
 "$@"

@@ -1,5 +1,6 @@
 #!/bin/sh
-# make.sh wheel|install [ARGUMENT OF MATURIN]...: builds the wheel; `install` puts it into the environment of the tests.
+# make.sh wheel|install|install-large [ARGUMENT OF MATURIN]...: builds the wheel.
+# `install` puts it into the environment of the tests, `install-large` into one with torch and Ray.
 # CARGO_TARGET_DIR gets everything.
 set -eu
 cd "$(dirname "$0")"
@@ -27,6 +28,14 @@ wheel() {
     ls "$wheels"/*.whl
 }
 
+install() { # ENVIRONMENT ARGUMENTS-OF-MATURIN...
+    python=$1/bin/python
+    shift
+    wheels=$CARGO_TARGET_DIR/test-wheels
+    wheel "$@"
+    "$python" -m pip install --quiet --disable-pip-version-check --no-deps --force-reinstall "$wheels"/*.whl
+}
+
 case $1 in
 wheel)
     shift
@@ -34,14 +43,20 @@ wheel)
     ;;
 install)
     shift
-    wheels=$CARGO_TARGET_DIR/test-wheels
-    wheel "$@"
     tests=$CARGO_TARGET_DIR/python-tests
     environment "$tests" -r tests/requirements.txt
-    "$tests/bin/pip" install --quiet --disable-pip-version-check --no-deps --force-reinstall "$wheels"/*.whl
+    install "$tests" "$@"
+    ;;
+install-large)
+    shift
+    tests=$CARGO_TARGET_DIR/python-large-tests
+    # PyPI has torch only with CUDA, which takes several GB.
+    [ -x "$tests/bin/python" ] || micromamba create -q -y -p "$tests" -c conda-forge python=3.12 pip pytorch-cpu=2.13.0
+    "$tests/bin/python" -m pip install --quiet --disable-pip-version-check -r tests/requirements-large.txt
+    install "$tests" "$@"
     ;;
 *)
-    echo "usage: make.sh wheel|install" >&2
+    echo "usage: make.sh wheel|install|install-large" >&2
     exit 2
     ;;
 esac

@@ -11,8 +11,14 @@ python-install:
 	@scripts/deps.sh python
 	@client/python/make.sh install $(WHEEL)
 
+pytest = cd client/python && EGGSFS_PROGRAMS=$(or $(EGGSFS_PROGRAMS),$(BIN)) $(1) -P -m pytest -q -p no:cacheprovider $(ARGS)
 python-test: python-install $(if $(EGGSFS_PROGRAMS),,build) ## tests the Python package on a small cluster; ARGS=... for pytest
-	cd client/python && EGGSFS_PROGRAMS=$(or $(EGGSFS_PROGRAMS),$(BIN)) $(PYTHON) -P -m pytest -q -p no:cacheprovider $(ARGS)
+	$(call pytest,$(PYTHON))
+
+python-large-test: $(if $(EGGSFS_PROGRAMS),,build) ## the same with torch and Ray; needs micromamba
+	@scripts/deps.sh python
+	@client/python/make.sh install-large $(WHEEL)
+	$(call pytest,$(CARGO_TARGET_DIR)/python-large-tests/bin/python)
 
 doors-test: tools python-install ## checks one history through library, mount, object_store, Python and S3
 	EGGS_PYTHON=$(PYTHON) $(BIN)/eggstests run --workload doors --nemesis none,kill,hunt --time $(CHAOS_SECONDS) $(ARGS)
@@ -22,10 +28,10 @@ CAN_TEST_S3 := $(and $(IS_ROOT),$(shell command -v micromamba))
 s3-tools: deps-test
 	$(if $(CAN_TEST_S3),client/s3/tests/other_clients.sh install $(S3_TOOLS))
 
-s3-test: build s3-tools ## runs aws, s5cmd, DuckDB and a public suite against eggss3; needs root and micromamba
+s3-test: build s3-tools ## runs real clients and a public suite against eggss3; needs root and micromamba; ARGS=... for pytest
 ifneq ($(CAN_TEST_S3),)
-	@scripts/deps.sh cluster-test
-	PATH="$(BIN):$$PATH" scripts/with-cluster.sh client/s3/tests/other_clients.sh run $(S3_TOOLS)
+	@scripts/deps.sh cluster-test s3
+	PATH="$(BIN):$$PATH" scripts/with-cluster.sh client/s3/tests/other_clients.sh run $(S3_TOOLS) $(ARGS)
 else
 	@$(call skip,needs root and micromamba)
 endif

@@ -50,7 +50,7 @@ test-rest: ## runs what `make test-all` adds to `make test`
 	@scripts/stages.sh 'the rest of make test-all' $(REST_STAGES)
 
 deps-test-all: deps-test ## installs what `make test-all` needs
-	@scripts/deps.sh cluster-test fuzz python $(if $(HAS_GUEST),kmod)
+	@scripts/deps.sh cluster-test fuzz python $(if $(CAN_TEST_S3),s3) $(if $(HAS_GUEST),kmod)
 
 cluster-test: test-programs ## runs all other cluster tests
 	@scripts/deps.sh cluster-test
@@ -108,8 +108,8 @@ chaos-bugs: tools ## plants bugs in real processes, each of which `make chaos` m
 # Twenty times from the revision OLD to this one, and back. With an empty OLD, from this revision to one with an artificial
 # feature level. The programs stay in $(CARGO_TARGET_DIR)/upgrade.
 ROUNDS ?= 40
-# The last tag, or else version 0.1.0.
-OLD ?= $(or $(shell git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null),61d5348e)
+# The last tag, if there is one.
+OLD ?= $(shell git describe --tags --match 'v[0-9]*' --abbrev=0 HEAD^ 2>/dev/null)
 upgrade-test: build ## upgrades and downgrades a loaded cluster, server by server; OLD=REVISION names the other version
 	@scripts/upgrade.sh $(ROUNDS) $(OLD)
 

@@ -110,9 +110,10 @@ impl Model {
             .extend(self.modes.get(&file).map(|mode| (inode, *mode)));
         self.xattrs
             .extend(self.xattrs.get(&file).map(|all| (inode, all.clone())));
-        let (name, owned) = (at.name.clone(), true);
         if let Some(directory) = self.directories.get_mut(&at.dir) {
-            directory.old.push(OldVersion { name, inode, owned });
+            let shown = file != inode && directory.entries.get(&at.name) == Some(&file);
+            let old = OldVersion::new(&at.name, inode);
+            directory.old.push(OldVersion { shown, ..old });
         }
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use eggs_proto::shard::NameScope;
+use eggs_proto::shard::SnapshotKind;
 use eggs_proto::{InodeId, Name};
 
 /// A directory.
@@ -17,6 +19,24 @@ pub struct Directory {
     pub removed: bool,
 }
 
+impl Directory {
+    /// The sort keys of a sorted listing, each with its current inode.
+    pub fn sort_keys(&self, scope: NameScope) -> BTreeMap<Vec<u8>, Option<InodeId>> {
+        let mut keys = BTreeMap::new();
+        for old in &self.old {
+            if scope == NameScope::WithOld && !old.inode.is_directory() {
+                keys.insert(old.name.as_bytes().to_vec(), None);
+            }
+        }
+        for (name, inode) in &self.entries {
+            let mut key = name.as_bytes().to_vec();
+            key.extend(inode.is_directory().then_some(b'/'));
+            keys.insert(key, Some(*inode));
+        }
+        keys
+    }
+}
+
 /// An old version of a name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct OldVersion {
@@ -26,4 +46,21 @@ pub struct OldVersion {
     pub inode: InodeId,
     /// Whether it keeps the inode alive.
     pub owned: bool,
+    /// Whether it is a version, a discarded version or a delete marker.
+    pub kind: SnapshotKind,
+    /// Whether it once had the name. False for markers and for drafts that were set aside.
+    pub shown: bool,
+}
+
+impl OldVersion {
+    /// What a name stood for, as the owner of the inode.
+    pub(crate) fn new(name: &Name, inode: InodeId) -> Self {
+        Self {
+            name: name.clone(),
+            inode,
+            owned: true,
+            kind: SnapshotKind::Version,
+            shown: true,
+        }
+    }
 }

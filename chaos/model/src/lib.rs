@@ -13,6 +13,7 @@ mod file;
 mod mode;
 mod model;
 mod totals;
+mod versioning;
 
 pub use directory::{Directory, OldVersion};
 pub use file::{File, Piece};

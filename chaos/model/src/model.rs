@@ -279,9 +279,9 @@ impl Model {
         };
         if let Some(inode) = directory.entries.remove(&at.name) {
             let owned = owned && (inode.is_directory() || self.links(inode) == 0);
-            let name = at.name.clone();
+            let old = OldVersion::new(&at.name, inode);
             if let Some(directory) = self.directories.get_mut(&at.dir) {
-                directory.old.push(OldVersion { name, inode, owned });
+                directory.old.push(OldVersion { owned, ..old });
             }
         }
     }

@@ -436,6 +436,8 @@ pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
         "nothing is ever damaged: fsck has tests of its own",
     ),
     ("RelinkExtent", "no state goes back: meta/shard/src/relink"),
+    ("MarkDeleted", "no client speaks S3: chaos/model"),
+    ("DiscardVersion", "no client speaks S3: chaos/model"),
     (
         "DiscardUnnamed",
         "no state goes back: meta/shard/src/relink",

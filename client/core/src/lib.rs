@@ -137,7 +137,7 @@ pub use namespace::{
     ClassStatistics, CommitTurn, Intent, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry,
     TreeOptions, TreeWalk, Undeleted, was_shown,
 };
-pub use path::{FollowLast, NewEntry, OldEntry, Resolved, Versions};
+pub use path::{FollowLast, NewEntry, OldEntry, PathVersions, Resolved, Versions, WayDirectory};
 pub use read::{FileReader, RebuiltBlock, Sought};
 pub use read_from::{NotAReplica, ReadFrom};
 pub use size::parse_size;

@@ -73,6 +73,13 @@ impl FilePlaces {
                     self.put_name(*dir, &entry.name, &entry.dentry);
                 }
             }
+            (ShardQuery::ListSorted(listing), ShardReply::Sorted(page)) => {
+                for entry in &page.entries {
+                    if let Some(dentry) = &entry.dentry {
+                        self.put_name(listing.dir, &entry.name, dentry);
+                    }
+                }
+            }
             (ShardQuery::Snapshots { dir, .. }, ShardReply::Snapshots { snapshots, .. }) => {
                 let elsewhere = |inode: InodeId| inode.shard() != dir.shard();
                 for old in snapshots.iter().filter(|old| elsewhere(old.inode)) {

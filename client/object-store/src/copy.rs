@@ -4,81 +4,71 @@ use eggs_client::{ClientError, RenameEntry};
 use eggs_proto::Refusal;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
-use object_store::Attributes;
 
+use crate::directories::RACES_MAX;
 use crate::object_error::{failed, leads_nowhere};
-use crate::object_writer::is_taken;
-use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, PutCondition};
-
-/// The attributes of a copy.
-#[derive(Clone, Debug)]
-pub enum CopyProperties {
-    /// Those of the original.
-    Kept,
-    /// These.
-    Replaced(Attributes),
-}
+use crate::{BadKey, FoundObject, ObjectError, ObjectKey, ObjectTree, PutCondition};
 
 impl ObjectTree {
-    /// Writes the content of an object, of this tree or another one of the cluster, once more under
-    /// a key of this tree. Within a directory, and wherever both directories are on one shard,
-    /// large extents that follow the policies of the target are shared instead of copied.
+    /// Writes an object of this cluster once more under a key of this tree, with its properties and
+    /// digests.
     pub async fn copy(
         &self,
-        from: &FoundObject,
+        mut from: FoundObject,
         to: &ObjectKey,
         condition: PutCondition,
-        properties: CopyProperties,
     ) -> Result<FoundObject, ObjectError> {
-        let attributes = match properties {
-            CopyProperties::Kept => self.properties(from).await?,
-            CopyProperties::Replaced(attributes) => attributes,
-        };
-        let reader = self.read(from).await?;
-        let mut writer = self.begin(to, &attributes).await?;
-        let whole = 0..from.version.size;
-        let copied = writer.writer.append_from(&reader, whole).await;
-        copied.map_err(failed(&from.key))?;
+        let properties = self.describe(&mut from).await?;
+        let mut writer = self.begin(to, &properties).await?;
+        writer.copy_from(&from, 0..from.version.size).await?;
+        if let Some(record) = &from.record {
+            writer.set_digest(record.digest.clone(), &self.parts_of(&from).await?);
+        }
         writer.finish(condition).await
     }
 
     /// Gives an object another key, in one step: readers see it under exactly one of them.
-    /// `Replace::Never` refuses a key that is taken.
+    /// `Replace::Never` refuses a key that is taken. Neither key may end with `/`.
     pub async fn rename(
         &self,
         from: &ObjectKey,
         to: &ObjectKey,
         replace: Replace,
     ) -> Result<(), ObjectError> {
-        // Directories have names as well, but are no objects.
-        self.find(from).await?;
-        let missing = || ObjectError::NotFound {
-            key: from.to_string(),
-        };
-        let dir = self.directory(from.directories()).await;
-        let source = EntryName {
-            dir: dir.map_err(failed(from))?.ok_or_else(missing)?,
-            name: from.name().clone(),
-        };
-        let target = EntryName {
-            dir: self.directory_for(to).await?,
-            name: to.name().clone(),
-        };
-        if source == target && replace != Replace::Never {
-            return Ok(());
+        if let Some(key) = [from, to].into_iter().find(|key| key.is_directory()) {
+            return Err(key.refuse(BadKey::Directory));
         }
-        let dir = target.dir;
-        let entry = RenameEntry { source, target };
-        let mut renamed = self.client.rename(entry.clone(), replace).await;
-        if is_taken(&renamed) && self.make_room(dir, to).await? {
-            renamed = self.client.rename(entry, replace).await;
+        for _ in 0..RACES_MAX {
+            // Directories have names as well, but are no objects.
+            self.find(from).await?;
+            let dir = self.directory(from.directories()).await;
+            let source = EntryName {
+                dir: dir.map_err(failed(from))?.ok_or_else(|| from.missing())?,
+                name: from.name().clone(),
+            };
+            let dir = self.directory_for(to).await?;
+            let name = to.name().clone();
+            let target = EntryName { dir, name };
+            if source == target && replace != Replace::Never {
+                return Ok(());
+            }
+            let entry = RenameEntry { source, target };
+            match self.client.rename(entry, replace).await {
+                Ok(()) => {
+                    self.prune(from.directories()).await;
+                    return Ok(());
+                }
+                Err(ClientError::Refused(Refusal::Exists | Refusal::IsDirectory)) => {
+                    if !self.make_room(dir, to).await? {
+                        let key = to.to_string();
+                        return Err(ObjectError::Exists { key });
+                    }
+                }
+                // The source is gone, or the directory of the target.
+                Err(error) if leads_nowhere(&error) => {}
+                Err(error) => return Err(failed(from)(error)),
+            }
         }
-        let key = to.to_string();
-        match renamed {
-            Err(ClientError::Refused(Refusal::Exists)) => Err(ObjectError::Exists { key }),
-            Err(ClientError::Refused(Refusal::IsDirectory)) => Err(ObjectError::InTheWay { key }),
-            Err(error) if leads_nowhere(&error) => Err(missing()),
-            renamed => renamed.map_err(failed(from)),
-        }
+        Err(self.contended(to).await)
     }
 }

@@ -1,17 +1,50 @@
-//! Directories: writers make them for their objects, and readers do not see empty ones.
+//! Directories, and what they are to an object store.
+//!
+//! | directory | made by | is the object `dir/` | goes away |
+//! |---|---|---|---|
+//! | implicit | a writer, on the way to a key | no | with its last entry |
+//! | with a record | a writer of the key `dir/` | yes | when that key and all below are deleted |
+//! | any other | `mkdir` | while it is empty | when that key and all below are deleted |
+//!
+//! An implicit directory has the access time 0. The mark is an attribute because the coordinator
+//! sets those in the step that makes the directory.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::ListEntry;
-use eggs_proto::{InodeId, InodeKind, LIST_ENTRIES_MAX, Name, NewAttributes, Refusal};
+use eggs_proto::shard::{NameScope, Replace, SortedEntry, SortedListing};
+use eggs_proto::{Attributes, FileTime, InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Refusal};
 
-use crate::ObjectTree;
-use crate::object_error::leads_nowhere;
-use crate::ordered_names::text_of;
+use crate::object_error::{failed, leads_nowhere};
+use crate::properties::xattr_name;
+use crate::record::RECORD;
+use crate::{KeyListing, ObjectError, ObjectKey, ObjectTree, Versioning};
 
-/// Entries of the first page that is looked at for an object: mostly one of them is.
-const FIRST_PAGE: u32 = 32;
+/// The access time of implicit directories.
+pub(crate) const IMPLICIT: FileTime = FileTime(0);
+/// How often an operation begins again because other clients have changed a key or removed its
+/// directory.
+pub(crate) const RACES_MAX: u32 = 32;
 /// Most empty directories that make room for one object.
-const EMPTY_MAX: usize = 10_000;
+const EMPTY_MAX: usize = 100_000;
+
+pub(crate) fn is_implicit(directory: &Attributes) -> bool {
+    directory.atime == IMPLICIT
+}
+
+/// A request for the first names of a directory, with the records of their objects.
+pub(crate) fn listing_of(dir: InodeId, limit: u32) -> SortedListing {
+    SortedListing {
+        dir,
+        prefix: Vec::new(),
+        from: Vec::new(),
+        scope: NameScope::Current,
+        xattr: xattr_name(RECORD),
+        limit,
+    }
+}
+
+pub(crate) fn is_directory(entry: &SortedEntry) -> bool {
+    entry.dentry.is_some_and(|found| found.inode.is_directory())
+}
 
 impl ObjectTree {
     /// The directory at the end of a way; `None` if there is none.
@@ -26,18 +59,45 @@ impl ObjectTree {
         }
     }
 
-    /// The same; directories that are missing are made. `NotDirectory` if a file is in the way.
-    pub(crate) async fn make_directories(&self, names: &[Name]) -> Result<InodeId, ClientError> {
-        if let Some(dir) = self.directory(names).await? {
+    /// The directory that an object is going to be in. Missing directories are made as implicit
+    /// ones. For a key that ends with `/`, it is the directory of that name.
+    pub(crate) async fn directory_for(&self, key: &ObjectKey) -> Result<InodeId, ObjectError> {
+        let names = match key.is_directory() {
+            true => key.names(),
+            false => key.directories().to_vec(),
+        };
+        if let Some(dir) = self.directory(&names).await.map_err(failed(key))? {
             return Ok(dir);
         }
-        let mut dir = self.root;
-        for name in names {
-            dir = self
-                .make_directory(dir, name, self.owner.of_directory())
-                .await?;
+        let implicit = NewAttributes {
+            atime: Some(IMPLICIT),
+            ..self.owner.of_directory()
+        };
+        'attempts: for _ in 0..RACES_MAX {
+            let mut dir = self.root;
+            for name in &names {
+                dir = match self.make_directory(dir, name, implicit).await {
+                    Err(ClientError::Refused(Refusal::NotDirectory)) => {
+                        return Err(key.in_the_way());
+                    }
+                    // Another client has removed a directory on the way.
+                    Err(error) if error.is_not_found() => continue 'attempts,
+                    made => made.map_err(failed(key))?,
+                };
+            }
+            return Ok(dir);
         }
-        Ok(dir)
+        Err(self.contended(key).await)
+    }
+
+    /// Says why a writer has never found its directory in place.
+    pub(crate) async fn contended(&self, key: &ObjectKey) -> ObjectError {
+        let (tree, key) = (self.to_string(), key.to_string());
+        let root = Self::open(self.client.clone(), &self.path).await;
+        match root.is_ok_and(|now| now.root == self.root) {
+            true => ObjectError::Contended { key },
+            false => ObjectError::NoTree { tree },
+        }
     }
 
     /// The directory with a name, which is made unless it is there.
@@ -66,54 +126,122 @@ impl ObjectTree {
         }
     }
 
-    /// Whether there is an object below a directory.
-    pub(crate) async fn has_objects(&self, dir: InodeId) -> Result<bool, ClientError> {
-        let mut todo = vec![dir];
-        while let Some(dir) = todo.pop() {
-            let (mut after, mut limit) = (None, FIRST_PAGE);
-            loop {
-                let page = match self.client.list(dir, after, limit).await {
-                    Err(error) if error.is_not_found() => break, // removed meanwhile
-                    page => page?,
-                };
-                if page.entries.iter().any(is_object) {
-                    return Ok(true);
-                }
-                after = page.cursor();
-                let directories = page.entries.iter().filter(|entry| text_of(entry).is_some());
-                let directories = directories.map(|entry| entry.dentry.inode);
-                todo.extend(directories.filter(|inode| inode.is_directory()));
-                if !page.more || after.is_none() {
-                    break;
-                }
-                limit = LIST_ENTRIES_MAX;
+    /// Removes the implicit directories at the end of a way that have become empty. Listings hide
+    /// those that stay, so a failure is no error.
+    pub(crate) async fn prune(&self, way: &[Name]) {
+        for end in (1..=way.len()).rev() {
+            match self.prune_last(&way[..end]).await {
+                Ok(true) => {}
+                Ok(false) => return,
+                Err(error) => return tracing::debug!(%error, "an empty directory stays"),
+            }
+        }
+    }
+
+    async fn prune_last(&self, way: &[Name]) -> Result<bool, ClientError> {
+        let Some((name, above)) = way.split_last() else {
+            return Ok(false);
+        };
+        // The old versions of keys are in their directories.
+        if self.versioning != Versioning::Off {
+            return Ok(false);
+        }
+        let found = self.client.descend(self.root, way).await?;
+        let is_spent = |own: &Attributes| own.size == 0 && is_implicit(own);
+        if !found.attributes.as_ref().is_some_and(is_spent)
+            || !self.is_unwanted(found.inode).await?
+            || (self.client.policies(found.inode).await?.snapshot.keep_ms).is_none()
+        {
+            return Ok(false);
+        }
+        let parent = self.directory(above).await?.ok_or(Refusal::NotFound)?;
+        self.client.remove_directory(parent, name).await?;
+        // Another client may have stored the key of the directory, or made another one of this
+        // name, since the look at it.
+        let removed = self.client.history(parent, name).await?.pop();
+        if let Some(removed) = removed.filter(|last| last.owned && last.inode.is_directory())
+            && !self.is_unwanted(removed.inode).await?
+        {
+            let restored = self.client.undelete(parent, &removed, name, Replace::Never);
+            return restored.await.map(|()| false);
+        }
+        Ok(true)
+    }
+
+    /// Returns true for an implicit directory without a record.
+    async fn is_unwanted(&self, dir: InodeId) -> Result<bool, ClientError> {
+        let page = self.client.list_sorted(listing_of(dir, 1)).await?;
+        Ok(is_implicit(&page.own) && page.own_xattr.is_none())
+    }
+
+    /// Removes the directory that has the name of a key, and the directories in it. Returns false
+    /// if the name is no directory. Fails with `InTheWay` if it holds a file, a stored key, a
+    /// version or more than 100,000 directories.
+    pub(crate) async fn make_room(
+        &self,
+        dir: InodeId,
+        key: &ObjectKey,
+    ) -> Result<bool, ObjectError> {
+        let top = match self.client.lookup(dir, key.name()).await {
+            Err(error) if error.is_not_found() => return Ok(true),
+            found => found.map_err(failed(key))?.inode,
+        };
+        if !top.is_directory() {
+            return Ok(false);
+        }
+        let tree = self.subtree(key).await?;
+        let versioning = tree.versioning.or(self.versioning);
+        let tree = Self { versioning, ..tree };
+        if tree.has_versions().await? {
+            return Err(key.in_the_way());
+        }
+        let found = vec![(dir, key.name().clone(), top)];
+        match self.remove_empty(found).await.map_err(failed(key))? {
+            true => Ok(true),
+            false => Err(key.in_the_way()),
+        }
+    }
+
+    async fn has_versions(&self) -> Result<bool, ObjectError> {
+        if self.versioning == Versioning::Off {
+            return Ok(false);
+        }
+        let mut walk = self.list_versions(KeyListing::default()).await?;
+        while let Some(entry) = walk.next().await? {
+            if !entry.key().ends_with('/') {
+                return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Removes a directory that holds only directories, so that an object can have its name.
-    /// Returns false if it holds a file or more than 10,000 directories.
-    pub(crate) async fn remove_empty(
+    /// Removes a tree of directories, given as parent, name and inode of its top.
+    async fn remove_empty(
         &self,
-        dir: InodeId,
-        name: &Name,
+        mut found: Vec<(InodeId, Name, InodeId)>,
     ) -> Result<bool, ClientError> {
-        let top = self.client.lookup(dir, name).await?.inode;
-        let mut found = vec![(dir, name.clone(), top)];
         let mut next = 0;
         while let Some((_, _, dir)) = found.get(next).cloned() {
             next += 1;
-            let page = self.client.list(dir, None, LIST_ENTRIES_MAX).await?;
-            let only_directories = page
-                .entries
-                .iter()
-                .all(|entry| entry.dentry.inode.is_directory());
-            if page.more || !only_directories || found.len() + page.entries.len() > EMPTY_MAX {
-                return Ok(false);
+            let mut listing = listing_of(dir, 16);
+            loop {
+                let page = self.client.list_sorted(listing.clone()).await?;
+                if page.own_xattr.is_some() || found.len() > EMPTY_MAX {
+                    return Ok(false);
+                }
+                for entry in page.entries {
+                    let Some(below) = entry.dentry.filter(|found| found.inode.is_directory())
+                    else {
+                        return Ok(false);
+                    };
+                    listing.from = entry.next_from();
+                    found.push((dir, entry.name, below.inode));
+                }
+                if !page.more {
+                    break;
+                }
+                listing.limit = LIST_ENTRIES_MAX;
             }
-            let entries = page.entries.into_iter();
-            found.extend(entries.map(|entry| (dir, entry.name, entry.dentry.inode)));
         }
         for (dir, name, _) in found.iter().rev() {
             match self.client.remove_directory(*dir, name).await {
@@ -127,9 +255,4 @@ impl ObjectTree {
         }
         Ok(true)
     }
-}
-
-/// Whether an entry is an object that a listing shows.
-pub(crate) fn is_object(entry: &ListEntry) -> bool {
-    entry.dentry.inode.kind() == InodeKind::File && text_of(entry).is_some()
 }

@@ -12,7 +12,8 @@ pub const KEY_BYTES_MAX: usize = 4096;
 /// shows it.
 pub const RESERVED_NAME: &str = ".eggs-uploads";
 
-/// The key of an object: names joined by `/`, without any that EggsFS cannot hold.
+/// The key of an object: names joined by `/`, without any that EggsFS cannot hold. A key that ends
+/// with `/` stands for a directory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectKey {
     text: String,
@@ -32,6 +33,9 @@ pub enum BadKey {
     /// One of its parts is [`RESERVED_NAME`].
     #[error("'{RESERVED_NAME}' is kept for uploads")]
     Reserved,
+    /// It ends with `/`, and the operation needs a file.
+    #[error("it stands for a directory, which takes only 4 KiB of content, in one piece")]
+    Directory,
 }
 
 impl ObjectKey {
@@ -44,7 +48,7 @@ impl ObjectKey {
     }
 
     fn check(text: &str) -> Result<Self, BadKey> {
-        let mut directories = names(text)?;
+        let mut directories = names(text.strip_suffix('/').unwrap_or(text))?;
         let name = directories.pop().ok_or(BadName::Empty)?;
         Ok(Self {
             text: text.to_owned(),
@@ -58,7 +62,27 @@ impl ObjectKey {
         &self.directories
     }
 
-    /// The name of the file.
+    /// Returns true if it ends with `/`.
+    pub fn is_directory(&self) -> bool {
+        self.text.ends_with('/')
+    }
+
+    pub(crate) fn refuse(&self, why: BadKey) -> ObjectError {
+        let key = self.to_string();
+        ObjectError::BadKey { key, why }
+    }
+
+    pub(crate) fn missing(&self) -> ObjectError {
+        let key = self.to_string();
+        ObjectError::NotFound { key }
+    }
+
+    pub(crate) fn in_the_way(&self) -> ObjectError {
+        let key = self.to_string();
+        ObjectError::InTheWay { key }
+    }
+
+    /// The name of the file or directory.
     pub(crate) const fn name(&self) -> &Name {
         &self.name
     }
@@ -79,6 +103,12 @@ impl fmt::Display for ObjectKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.text)
     }
+}
+
+/// A name as a part of a key. Returns `None` if no key can have it.
+pub(crate) fn text_of(name: &Name) -> Option<&str> {
+    let text = std::str::from_utf8(name.as_bytes()).ok()?;
+    (text != RESERVED_NAME).then_some(text)
 }
 
 /// The parts of a path, none of which is empty or reserved.
@@ -112,7 +142,7 @@ mod tests {
         let cases = [
             ("", BadKey::Part(BadName::Empty)),
             ("/a", BadKey::Part(BadName::Empty)),
-            ("a/", BadKey::Part(BadName::Empty)),
+            ("a//", BadKey::Part(BadName::Empty)),
             ("a//b", BadKey::Part(BadName::Empty)),
             ("a/../b", BadKey::Part(BadName::Dots)),
             ("a\0", BadKey::Part(BadName::Separator)),

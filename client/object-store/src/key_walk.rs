@@ -1,50 +1,49 @@
 //! Listing objects in the order of their keys.
 //!
-//! Directories are gone through from the first to the last, the next few at the same time. Memory:
-//! up to 65,536 names of each directory on the way down.
+//! A shard lists a directory in that order, in which a directory `a` stands for everything that
+//! begins with `a/`: after a file `a.txt`, before a file `a0`. The walk goes down into directories,
+//! and looks into the next few at the same time. It asks for about as many names as its caller
+//! wants, so a listing costs what it returns.
 
 use std::collections::VecDeque;
 
-use eggs_client::ClientError;
-use eggs_proto::InodeId;
-use eggs_proto::shard::ListEntry;
-use futures::future::{BoxFuture, FutureExt as _};
-use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use eggs_proto::shard::{NameScope, SortedEntry, SortedListing, SortedPage};
+use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
+use futures::future::{BoxFuture, FutureExt as _, try_join_all};
 
-use crate::key::names;
+use crate::directories::{is_directory, is_implicit, listing_of};
+use crate::key::{KEY_BYTES_MAX, names, text_of};
 use crate::object_error::failed;
-use crate::ordered_names::{KeyScope, NameRange, OrderedNames, text_of};
-use crate::{FoundObject, ObjectError, ObjectTree};
+use crate::{FoundObject, KeyHistory, ObjectError, ObjectKey, ObjectTree, Versioning};
 
 /// Entries of a directory that are looked into at the same time.
 const AHEAD: usize = 16;
-
-/// What becomes of objects that have a `/` after the prefix of a listing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PrefixMode {
-    /// They are listed.
-    Open,
-    /// All that have the same key up to there are one entry.
-    Rolled,
-}
+/// Most names that are fetched of a directory before the walk gets there.
+const AHEAD_NAMES: usize = 64;
+/// Keys with a common prefix that the walk passes before it jumps behind them.
+const PASSED_MAX: usize = 32;
 
 /// Which objects are listed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KeyListing<'a> {
     /// Their keys begin like this; it may end within a name.
     pub prefix: &'a str,
     /// Their keys, or the common part of them, come after this one.
     pub after: &'a str,
-    /// Whether all of them are listed.
-    pub mode: PrefixMode,
+    /// Keys that are equal up to this text, after the prefix, are one entry. Empty for none.
+    pub delimiter: &'a str,
+    /// How many entries the caller expects to take. It may take more.
+    pub wanted: usize,
 }
 
 /// An entry of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyEntry {
-    /// An object.
+    /// An object, with its record.
     Object(FoundObject),
-    /// What the keys of some objects have in common, up to and with a `/`.
+    /// The versions of a key, in a listing of versions.
+    History(KeyHistory),
+    /// What the keys of some objects have in common, up to and with the delimiter.
     Prefix(String),
 }
 
@@ -53,16 +52,35 @@ impl KeyEntry {
     pub fn key(&self) -> &str {
         match self {
             Self::Object(object) => &object.key,
+            Self::History(history) => &history.key,
             Self::Prefix(prefix) => prefix,
         }
     }
 }
 
+/// The beginning of a key up to and with the first delimiter after the prefix, if there is one.
+pub fn common_prefix<'a>(key: &'a str, prefix: &str, delimiter: &str) -> Option<&'a str> {
+    let rest = key.strip_prefix(prefix).filter(|_| !delimiter.is_empty())?;
+    key.get(..prefix.len() + rest.find(delimiter)? + delimiter.len())
+}
+
 /// A listing under way. What is written or deleted meanwhile may be met or not.
 pub struct KeyWalk {
+    prefix: String,
+    delimiter: String,
+    /// The common prefix that was returned last, or after which the listing begins.
+    passed: String,
+    walk: TreeWalk,
+}
+
+/// A walk that knows only the delimiter `/`.
+struct TreeWalk {
     tree: ObjectTree,
-    mode: PrefixMode,
-    scope: KeyScope,
+    scope: NameScope,
+    /// True if a directory is one entry.
+    is_rolled: bool,
+    /// The entries that the caller still expects to take.
+    wanted: usize,
     /// The directories on the way down.
     levels: Vec<WalkLevel>,
 }
@@ -71,14 +89,17 @@ pub struct KeyWalk {
 struct WalkLevel {
     /// Its key with a `/` at the end; empty for that of the tree.
     path: String,
-    /// Relative to it.
-    after: String,
-    names: OrderedNames,
-    ready: VecDeque<ReadyEntry>,
+    /// Relative to it. `None` if the listing begins before the key of the directory itself.
+    after: Option<Vec<u8>>,
+    /// The request for the next page; `None` at the end.
+    listing: Option<SortedListing>,
+    dir: InodeId,
+    page: VecDeque<SortedEntry>,
+    ready: VecDeque<WalkStep>,
 }
 
 /// An entry that was looked into.
-enum ReadyEntry {
+enum WalkStep {
     Entry(KeyEntry),
     Directory(WalkLevel),
 }
@@ -86,168 +107,261 @@ enum ReadyEntry {
 impl ObjectTree {
     /// Begins a listing.
     pub async fn list(&self, listing: KeyListing<'_>) -> Result<KeyWalk, ObjectError> {
-        let KeyListing {
-            prefix,
-            after,
-            mode,
-        } = listing;
-        let (path, begin) = prefix.split_at(prefix.rfind('/').map_or(0, |slash| slash + 1));
-        let way = match path.strip_suffix('/') {
-            None => Some(Vec::new()),
-            Some(path) => names(path).ok(), // no object has such a key
-        };
-        let dir = match way {
-            Some(way) => self.directory(&way).await.map_err(failed(&prefix))?,
-            None => None,
-        };
-        let after = match after.strip_prefix(path) {
-            Some(after) => Some(after),
-            None => (after < path).then_some(""),
-        };
-        let top = dir.zip(after).map(|(dir, after)| {
-            let begin = begin.to_owned();
-            WalkLevel::new(dir, path.to_owned(), begin, after.to_owned())
-        });
-        Ok(KeyWalk {
+        self.walk(listing, NameScope::Current).await
+    }
+
+    /// Begins a listing of versions. With versioning, it has a [`KeyEntry::History`] for each key
+    /// of a file that has a version or a marker.
+    pub async fn list_versions(&self, listing: KeyListing<'_>) -> Result<KeyWalk, ObjectError> {
+        match self.versioning {
+            Versioning::Off => self.list(listing).await,
+            Versioning::Enabled { .. } | Versioning::Suspended { .. } => {
+                self.walk(listing, NameScope::WithOld).await
+            }
+        }
+    }
+
+    async fn walk(
+        &self,
+        listing: KeyListing<'_>,
+        scope: NameScope,
+    ) -> Result<KeyWalk, ObjectError> {
+        let mut walk = TreeWalk {
             tree: self.clone(),
-            mode,
-            scope: KeyScope::Current,
-            levels: top.into_iter().collect(),
+            scope,
+            is_rolled: listing.delimiter == "/",
+            wanted: listing.wanted,
+            levels: Vec::new(),
+        };
+        walk.seek(listing.prefix, listing.after.as_bytes()).await?;
+        Ok(KeyWalk {
+            prefix: listing.prefix.to_owned(),
+            delimiter: listing.delimiter.to_owned(),
+            passed: listing.after.to_owned(),
+            walk,
         })
     }
 }
 
-impl WalkLevel {
-    fn new(dir: InodeId, path: String, begin: String, after: String) -> Self {
-        let range = NameRange {
-            begin,
-            after: after.clone(),
-        };
-        Self {
-            path,
-            after,
-            names: OrderedNames::new(dir, range),
-            ready: VecDeque::new(),
+impl KeyWalk {
+    /// The next entry; `None` at the end.
+    pub async fn next(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
+        let mut passed = 0;
+        while let Some(entry) = self.walk.next().await? {
+            let Some(common) = common_prefix(entry.key(), &self.prefix, &self.delimiter) else {
+                return Ok(Some(entry));
+            };
+            if common != self.passed {
+                common.clone_into(&mut self.passed);
+                return Ok(Some(KeyEntry::Prefix(self.passed.clone())));
+            }
+            passed += 1;
+            if passed == PASSED_MAX {
+                // No text has this byte.
+                let end = [self.passed.as_bytes(), &[u8::MAX]].concat();
+                self.walk.wanted = PASSED_MAX * 2;
+                self.walk.seek(&self.prefix, &end).await?;
+            }
         }
+        Ok(None)
     }
 }
 
-impl KeyWalk {
-    /// Also lists deleted objects, each as its last version that is kept. Call it before the first
-    /// entry.
-    #[must_use]
-    pub fn with_deleted(self) -> Self {
-        Self {
-            scope: KeyScope::Kept,
-            ..self
+impl TreeWalk {
+    /// Goes to the first key with a prefix that comes after `after`.
+    async fn seek(&mut self, prefix: &str, after: &[u8]) -> Result<(), ObjectError> {
+        self.levels.clear();
+        let (path, begin) = prefix.split_at(prefix.rfind('/').map_or(0, |slash| slash + 1));
+        let way = path.strip_suffix('/').map_or(Ok(Vec::new()), names);
+        let after = match after.strip_prefix(path.as_bytes()) {
+            Some(after) => Some(&after[..after.len().min(KEY_BYTES_MAX)]),
+            None if after < path.as_bytes() => None,
+            None => return Ok(()),
+        };
+        // No object has a key whose beginning is no path.
+        let (Ok(way), ..=KEY_BYTES_MAX) = (way, prefix.len()) else {
+            return Ok(());
+        };
+        if let Some(dir) = self.tree.directory(&way).await.map_err(failed(&prefix))? {
+            let mut level = self.level(dir, path.to_owned(), begin, after);
+            level.fetch(&self.tree, self.wanted).await?;
+            self.levels.push(level);
+        }
+        Ok(())
+    }
+
+    fn level(&self, dir: InodeId, path: String, begin: &str, after: Option<&[u8]>) -> WalkLevel {
+        let from = after.map_or(Vec::new(), |after| {
+            match after.iter().position(|byte| *byte == b'/') {
+                Some(slash) => after[..=slash].to_vec(), // the directory that leads there
+                None => [after, &[0]].concat(),
+            }
+        });
+        let listing = SortedListing {
+            prefix: begin.into(),
+            from,
+            scope: self.scope,
+            ..listing_of(dir, 0)
+        };
+        WalkLevel {
+            path,
+            after: after.map(<[u8]>::to_vec),
+            listing: Some(listing),
+            dir,
+            page: VecDeque::new(),
+            ready: VecDeque::new(),
         }
     }
 
-    /// The next entry; `None` at the end.
-    pub async fn next(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
+    async fn next(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
         while let Some(level) = self.levels.last_mut() {
             match level.ready.pop_front() {
-                Some(ReadyEntry::Entry(entry)) => return Ok(Some(entry)),
-                Some(ReadyEntry::Directory(below)) => self.levels.push(below),
-                None => {
-                    let path = level.path.clone();
-                    if !self.look_ahead().await.map_err(failed(&path))? {
-                        self.levels.pop();
-                    }
+                Some(WalkStep::Entry(entry)) => {
+                    self.wanted = self.wanted.saturating_sub(1);
+                    return Ok(Some(entry));
                 }
+                Some(WalkStep::Directory(below)) => self.levels.push(below),
+                None => match level.page.front() {
+                    Some(entry) if self.scope == NameScope::Current && !is_directory(entry) => {
+                        let entry = level.page.pop_front();
+                        let object = entry.and_then(|entry| level.object(&entry));
+                        let step = object.map(KeyEntry::Object).map(WalkStep::Entry);
+                        level.ready.extend(step);
+                    }
+                    Some(_) => self.look_ahead().await?,
+                    None if level.listing.is_none() => drop(self.levels.pop()),
+                    None => _ = level.fetch(&self.tree, self.wanted).await?,
+                },
             }
         }
         Ok(None)
     }
 
-    /// Looks into the next entries of the last directory. Returns false if there are none.
-    async fn look_ahead(&mut self) -> Result<bool, ClientError> {
-        let Some(level) = self.levels.last_mut() else {
-            return Ok(false);
+    /// Looks into the next entries of the last directory.
+    async fn look_ahead(&mut self) -> Result<(), ObjectError> {
+        let Some(mut level) = self.levels.pop() else {
+            return Ok(());
         };
-        let entries = level
-            .names
-            .take(&self.tree.client, self.scope, AHEAD)
-            .await?;
-        if entries.is_empty() {
-            return Ok(false);
-        }
-        let looks = entries.into_iter().map(|entry| {
-            let place = (level.path.as_str(), level.after.as_str());
-            look_into(&self.tree, (self.mode, self.scope), place, entry)
-        });
-        let found: Vec<Option<ReadyEntry>> =
-            stream::iter(looks).buffered(AHEAD).try_collect().await?;
-        level.ready.extend(found.into_iter().flatten());
-        Ok(true)
+        let count = match self.wanted {
+            0 => AHEAD,
+            wanted => wanted.min(AHEAD),
+        };
+        let entries: Vec<_> = level.page.drain(..count.min(level.page.len())).collect();
+        let looks = entries.iter().map(|entry| self.look_into(&level, entry));
+        let steps = try_join_all(looks.collect::<Vec<_>>()).await?;
+        level.ready.extend(steps.into_iter().flatten());
+        self.levels.push(level);
+        Ok(())
     }
-}
 
-/// What an entry of a directory is to a listing. `after` is relative to the directory.
-async fn look_into(
-    tree: &ObjectTree,
-    (mode, scope): (PrefixMode, KeyScope),
-    (path, after): (&str, &str),
-    mut entry: ListEntry,
-) -> Result<Option<ReadyEntry>, ClientError> {
-    let Some(name) = text_of(&entry) else {
-        return Ok(None);
-    };
-    let inode = entry.dentry.inode;
-    if !inode.is_directory() {
-        let key = format!("{path}{name}");
-        if entry.dentry.attributes.is_none() {
-            entry.dentry.attributes = match tree.client.stat(inode).await {
-                Err(error) if error.is_not_found() => return Ok(None), // removed meanwhile
-                found => Some(found?),
-            };
+    /// What an entry of a directory is to the listing.
+    async fn look_into(
+        &self,
+        level: &WalkLevel,
+        entry: &SortedEntry,
+    ) -> Result<Option<WalkStep>, ObjectError> {
+        let Some(name) = text_of(&entry.name) else {
+            return Ok(None);
+        };
+        let Some(dentry) = entry.dentry.filter(|_| is_directory(entry)) else {
+            return self.look_at_file(level, entry, name).await;
+        };
+        let path = format!("{}{name}/", level.path);
+        let after = level.after.as_deref();
+        let after = after.and_then(|after| after.strip_prefix(name.as_bytes())?.strip_prefix(b"/"));
+        let mut below = self.level(dentry.inode, path.clone(), "", after);
+        if !self.is_rolled {
+            below
+                .fetch(&self.tree, self.wanted.min(AHEAD_NAMES))
+                .await?;
+            return Ok(Some(WalkStep::Directory(below)));
         }
-        let object = FoundObject::of(key, &entry.dentry);
-        return Ok(object.map(KeyEntry::Object).map(ReadyEntry::Entry));
+        if after.is_some_and(<[u8]>::is_empty) {
+            return Ok(None); // the listing goes on behind this prefix
+        }
+        let is_explicit = below.fetch(&self.tree, 1).await? && after.is_none();
+        let is_shown = is_explicit || self.has_entry(below).await?;
+        Ok(is_shown.then_some(WalkStep::Entry(KeyEntry::Prefix(path))))
     }
-    let below = format!("{name}/");
-    let after = after.strip_prefix(&below);
-    let path = format!("{path}{below}");
-    match (mode, after) {
-        (PrefixMode::Open, after) => {
-            let after = after.unwrap_or_default().to_owned();
-            let mut level = WalkLevel::new(inode, path, String::new(), after);
-            level.names.prepare(&tree.client, scope).await?;
-            Ok(Some(ReadyEntry::Directory(level)))
-        }
-        (PrefixMode::Rolled, None) if scope == KeyScope::Current => {
-            let shown = tree.has_objects(inode).await?;
-            Ok(shown.then_some(ReadyEntry::Entry(KeyEntry::Prefix(path))))
-        }
-        // The listing goes on behind it.
-        (PrefixMode::Rolled, Some("")) => Ok(None),
-        (PrefixMode::Rolled, after) => {
-            let after = after.unwrap_or_default();
-            let level = WalkLevel::new(inode, path.clone(), String::new(), after.to_owned());
-            let shown = has_next(tree, scope, level).await?;
-            Ok(shown.then_some(ReadyEntry::Entry(KeyEntry::Prefix(path))))
-        }
-    }
-}
 
-/// Whether there is an object in a directory after a key.
-fn has_next(
-    tree: &ObjectTree,
-    scope: KeyScope,
-    level: WalkLevel,
-) -> BoxFuture<'_, Result<bool, ClientError>> {
-    async move {
-        let mut walk = KeyWalk {
-            tree: tree.clone(),
-            mode: PrefixMode::Open,
-            scope,
+    async fn look_at_file(
+        &self,
+        level: &WalkLevel,
+        entry: &SortedEntry,
+        name: &str,
+    ) -> Result<Option<WalkStep>, ObjectError> {
+        let object = level.object(entry);
+        let found = match (self.scope, ObjectKey::new(&format!("{}{name}", level.path))) {
+            (NameScope::WithOld, Ok(key)) => {
+                let history = self.tree.history_in(Some(level.dir), &key, object).await?;
+                (!history.entries.is_empty()).then_some(KeyEntry::History(history))
+            }
+            (NameScope::Current, _) | (_, Err(_)) => object.map(KeyEntry::Object),
+        };
+        Ok(found.map(WalkStep::Entry))
+    }
+
+    /// Returns true if a listing of a directory is not empty.
+    fn has_entry(&self, level: WalkLevel) -> BoxFuture<'static, Result<bool, ObjectError>> {
+        let mut walk = Self {
+            tree: self.tree.clone(),
+            scope: self.scope,
+            is_rolled: true,
+            wanted: 1,
             levels: vec![level],
         };
-        match walk.next().await {
-            Ok(found) => Ok(found.is_some()),
-            Err(ObjectError::Failed { cause, .. }) => Err(cause),
-            Err(_) => Ok(false), // not met: a walk only fails
-        }
+        async move { Ok(walk.next().await?.is_some()) }.boxed()
     }
-    .boxed()
+}
+
+impl WalkLevel {
+    /// Fetches the next page: at least `wanted` names, and twice as many as the last time. Returns
+    /// true if the directory exists and is not implicit.
+    async fn fetch(&mut self, tree: &ObjectTree, wanted: usize) -> Result<bool, ObjectError> {
+        let Some(mut listing) = self.listing.take() else {
+            return Ok(false);
+        };
+        let is_first = listing.limit == 0;
+        let wanted = u32::try_from(wanted).unwrap_or(u32::MAX);
+        listing.limit = (listing.limit * 2).max(wanted).clamp(1, LIST_ENTRIES_MAX);
+        let SortedPage {
+            own,
+            own_xattr,
+            entries,
+            more,
+        } = match tree.client.list_sorted(listing.clone()).await {
+            Err(error) if error.is_not_found() => return Ok(false), // removed meanwhile
+            page => page.map_err(failed(&self.path))?,
+        };
+        if is_first && self.after.is_none() && listing.prefix.is_empty() && !self.path.is_empty() {
+            let object = FoundObject::of_directory(&self.path, &own, own_xattr.as_deref());
+            let step = object.map(KeyEntry::Object).map(WalkStep::Entry);
+            self.ready.extend(step);
+        }
+        if let Some(last) = entries.last().filter(|_| more) {
+            listing.from = last.next_from();
+            self.listing = Some(listing);
+        }
+        self.page = entries.into();
+        Ok(!is_implicit(&own))
+    }
+
+    /// The object of an entry, if it is a file with a name that a key can have.
+    fn object(&self, entry: &SortedEntry) -> Option<FoundObject> {
+        let key = [self.path.as_str(), text_of(&entry.name)?].concat();
+        FoundObject::of_file(key, entry.dentry.as_ref()?, entry.xattr.as_deref())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_common_prefix_ends_with_the_first_delimiter_after_the_prefix() {
+        assert_eq!(common_prefix("a-b--c--d", "a-", "--"), Some("a-b--"));
+        assert_eq!(common_prefix("a/b", "a/", "/"), None);
+        assert_eq!(common_prefix("a/b", "", ""), None);
+        assert_eq!(common_prefix("a/b", "b", "/"), None);
+    }
 }

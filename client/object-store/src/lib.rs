@@ -24,9 +24,10 @@
 //! | object store | EggsFS |
 //! |---|---|
 //! | key `a/b/c` | file `c` in the directory `a/b`; missing directories are made |
-//! | prefix without objects | empty directory: it is not shown, and an object may take its name |
+//! | key `a/b/`, which only S3 has | the directory `a/b` |
+//! | prefix | directory; one that arose on the way to a key goes away with its last entry |
 //! | ETag and version | inode and size: only an empty inode can get other content |
-//! | attributes | extended attributes, see [`ObjectTree::properties`] |
+//! | attributes | extended attributes, see [`ObjectProperties`] |
 //! | old versions | snapshots, kept as the directory's policy says |
 //!
 //! Symlinks and special files are no objects, and no key leads through a symlink: a program cannot
@@ -39,28 +40,33 @@
 mod copy;
 mod directories;
 mod find;
+mod history;
 mod key;
 mod key_walk;
 mod object_error;
 mod object_tree;
 mod object_version;
 mod object_writer;
-mod ordered_names;
 mod properties;
+mod record;
 mod remove;
 mod store;
 mod subtrees;
 mod uploads;
-mod versions;
+mod versioning;
 
-pub use copy::CopyProperties;
 pub use find::FoundObject;
+pub use history::{HistoryEntry, KeyHistory, KeyVersion};
 pub use key::{BadKey, KEY_BYTES_MAX, ObjectKey, RESERVED_NAME};
-pub use key_walk::{KeyEntry, KeyListing, KeyWalk, PrefixMode};
+pub use key_walk::{KeyEntry, KeyListing, KeyWalk, common_prefix};
 pub use object_error::ObjectError;
 pub use object_tree::{ObjectOwner, ObjectTree};
 pub use object_version::ObjectVersion;
-pub use object_writer::{ObjectWriter, PutCondition};
+pub use object_writer::{DIRECTORY_CONTENT_BYTES_MAX, ObjectWriter, PutCondition};
+pub use properties::{ObjectProperties, ObjectTags};
+pub use record::{
+    ChecksumKind, ChecksumMethod, ObjectChecksum, ObjectDigest, ObjectRecord, PartSummary,
+};
 pub use store::EggsStore;
-pub use uploads::{OpenUpload, PART_NUMBER_MAX, PartWriter, UploadId, UploadedPart};
-pub use versions::ObjectHistory;
+pub use uploads::{ListedUpload, OpenUpload, PART_NUMBER_MAX, PartWriter, UploadId};
+pub use versioning::{VersionId, Versioning, VersioningChange};

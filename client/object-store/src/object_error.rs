@@ -28,6 +28,18 @@ pub enum ObjectError {
         /// The key.
         key: String,
     },
+    /// Other clients have changed the key, or removed its directory, again and again.
+    #[error("other clients keep changing '{key}' or its directory; try again")]
+    Contended {
+        /// The key.
+        key: String,
+    },
+    /// The directory of the tree was removed.
+    #[error("the directory of {tree} no longer exists")]
+    NoTree {
+        /// The tree.
+        tree: String,
+    },
     /// EggsFS cannot hold both `a` and `a/b`.
     #[error(
         "'{key}' cannot be written: a part of it is an object, or objects have it as a directory"

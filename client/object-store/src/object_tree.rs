@@ -8,7 +8,7 @@ use eggs_proto::{InodeId, NewAttributes, Refusal};
 
 use crate::object_error::failed;
 use crate::uploads::SpoolDirectories;
-use crate::{ObjectError, ObjectKey};
+use crate::{ObjectError, ObjectKey, Versioning};
 
 /// Owner and permissions of files and directories that are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +65,8 @@ pub struct ObjectTree {
     pub(crate) home: InodeId,
     pub(crate) spools: Arc<SpoolDirectories>,
     pub(crate) owner: ObjectOwner,
-    path: String,
+    pub(crate) versioning: Versioning,
+    pub(crate) path: String,
 }
 
 impl ObjectTree {
@@ -82,6 +83,7 @@ impl ObjectTree {
             home: found.inode,
             spools: Arc::default(),
             owner: ObjectOwner::default(),
+            versioning: Versioning::Off,
             path: format!("/{}", path.trim_matches('/')),
         })
     }
@@ -93,17 +95,15 @@ impl ObjectTree {
     }
 
     /// The tree of a directory in this one, which must exist: a bucket. Uploads are kept where
-    /// those of this tree are.
+    /// those of this tree are. It has the versioning that the directory has at this moment.
     pub async fn subtree(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
         let dir = self.directory(&key.names()).await.map_err(failed(key))?;
-        let dir = dir.ok_or_else(|| ObjectError::NotFound {
-            key: key.to_string(),
-        })?;
-        Ok(Self {
-            root: dir,
+        let tree = Self {
+            root: dir.ok_or_else(|| key.missing())?,
             path: format!("{}/{key}", self.path.trim_end_matches('/')),
             ..self.clone()
-        })
+        };
+        tree.with_stored_versioning().await
     }
 
     /// The client that it uses.

@@ -1,16 +1,27 @@
 //! Writing an object.
 
+use std::ops::Range;
+
 use eggs_client::{ClientError, FileWriter, Linked, Publication};
 use eggs_proto::shard::{PublishTarget, Replace};
-use eggs_proto::{AttributeChange, InodeId, InodeKind, Refusal};
-use object_store::Attributes;
+use eggs_proto::{AttributeChange, InodeId, Refusal, Xattr, XattrMode};
+use futures::future::try_join_all;
 
-use crate::object_error::failed;
-use crate::properties::xattrs_of;
-use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion};
+use crate::directories::RACES_MAX;
+use crate::object_error::{failed, leads_nowhere};
+use crate::record::{StoredRecord, encode_parts};
+use crate::{
+    BadKey, FoundObject, ObjectDigest, ObjectError, ObjectKey, ObjectProperties, ObjectRecord,
+    ObjectTree, ObjectVersion, PartSummary, UploadId, Versioning,
+};
 
-/// What has to be so for an object to be written. It is checked in the same step that makes the
-/// object visible.
+/// Most bytes of an object whose key ends with `/`.
+pub const DIRECTORY_CONTENT_BYTES_MAX: usize = 4096;
+/// Bytes that move to another shard at a time.
+const MOVED_BYTES: usize = 8 << 20;
+
+/// What has to be so for an object to be written or deleted. It is checked in the same step that
+/// changes the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PutCondition {
     /// No condition: an object that has the key becomes an old version.
@@ -24,10 +35,16 @@ pub enum PutCondition {
 /// An object being written. Dropped before [`ObjectWriter::finish`], it never was, and its space
 /// comes back.
 pub struct ObjectWriter {
-    pub(crate) tree: ObjectTree,
-    pub(crate) key: ObjectKey,
-    pub(crate) dir: InodeId,
-    pub(crate) writer: FileWriter,
+    tree: ObjectTree,
+    key: ObjectKey,
+    dir: InodeId,
+    /// The content. That of a key which ends with `/` never leaves the memory of the writer.
+    file: FileWriter,
+    xattrs: Vec<Xattr>,
+    record: Option<ObjectRecord>,
+    pub(crate) upload: Option<UploadId>,
+    /// True if the file has its extended attributes.
+    is_sealed: bool,
 }
 
 impl ObjectTree {
@@ -35,30 +52,28 @@ impl ObjectTree {
     pub async fn begin(
         &self,
         key: &ObjectKey,
-        attributes: &Attributes,
+        properties: &ObjectProperties,
     ) -> Result<ObjectWriter, ObjectError> {
-        let xattrs = xattrs_of(key, attributes)?;
+        let xattrs = properties.xattrs(key)?;
         let dir = self.directory_for(key).await?;
-        let note = key.name().to_string();
-        let mut writer = self.client.create(dir, self.owner.of_file(), &note);
-        for xattr in xattrs {
-            writer.set_xattr(xattr).await.map_err(failed(key))?;
-        }
         Ok(ObjectWriter {
-            tree: self.clone(),
-            key: key.clone(),
-            dir,
-            writer,
+            xattrs,
+            ..self.writer_in(dir, key)
         })
     }
 
-    /// The directory that an object is going to be in.
-    pub(crate) async fn directory_for(&self, key: &ObjectKey) -> Result<InodeId, ObjectError> {
-        match self.make_directories(key.directories()).await {
-            Err(ClientError::Refused(Refusal::NotDirectory)) => Err(ObjectError::InTheWay {
-                key: key.to_string(),
-            }),
-            made => made.map_err(failed(key)),
+    /// A writer that follows the policies of a directory.
+    pub(crate) fn writer_in(&self, dir: InodeId, key: &ObjectKey) -> ObjectWriter {
+        let note = key.name().to_string();
+        ObjectWriter {
+            tree: self.clone(),
+            key: key.clone(),
+            dir,
+            file: self.client.create(dir, self.owner.of_file(), &note),
+            xattrs: Vec::new(),
+            record: None,
+            upload: None,
+            is_sealed: false,
         }
     }
 }
@@ -66,127 +81,213 @@ impl ObjectTree {
 impl ObjectWriter {
     /// Appends bytes. If the future is dropped, the first part of them may be there: `len` tells.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), ObjectError> {
-        self.writer.write(bytes).await.map_err(failed(&self.key))
+        self.check_room(bytes.len() as u64)?;
+        self.file.write(bytes).await.map_err(failed(&self.key))
+    }
+
+    /// Appends a range of an object of this cluster. Large extents that follow the policies of the
+    /// target are shared instead of copied, if both are on one shard.
+    pub async fn copy_from(
+        &mut self,
+        object: &FoundObject,
+        range: Range<u64>,
+    ) -> Result<(), ObjectError> {
+        if object.inode.is_directory() {
+            let bytes = &object.inline[range.start as usize..range.end as usize];
+            return self.write(bytes).await;
+        }
+        self.check_room(range.end - range.start)?;
+        let reader = self.tree.read(object).await?;
+        let copied = self.file.append_from(&reader, range).await;
+        copied.map_err(failed(&object.key))
+    }
+
+    fn check_room(&self, more: u64) -> Result<(), ObjectError> {
+        if self.key.is_directory() && self.len() + more > DIRECTORY_CONTENT_BYTES_MAX as u64 {
+            return Err(self.key.refuse(BadKey::Directory));
+        }
+        Ok(())
     }
 
     /// Bytes so far.
     pub fn len(&self) -> u64 {
-        self.writer.len()
+        self.file.len()
     }
 
     /// Whether it has no bytes yet.
     pub fn is_empty(&self) -> bool {
-        self.writer.is_empty()
+        self.file.is_empty()
+    }
+
+    /// Records the digests of all that was written, and its parts if it has any.
+    pub fn set_digest(&mut self, digest: ObjectDigest, parts: &[PartSummary]) {
+        let is_versioned = matches!(self.tree.versioning, Versioning::Enabled { .. });
+        self.record = Some(ObjectRecord {
+            digest,
+            is_null: !is_versioned || self.key.is_directory(),
+            upload: self.upload,
+        });
+        if !parts.is_empty() {
+            self.xattrs.push(encode_parts(parts));
+        }
     }
 
     /// Gives it up. Dropping it does the same in the background.
     pub async fn abort(self) -> Result<(), ObjectError> {
-        self.writer.scrap().await.map_err(failed(&self.key))
+        self.file.scrap().await.map_err(failed(&self.key))
     }
 
-    /// Makes the object visible, if the condition holds.
-    pub async fn finish(mut self, condition: PutCondition) -> Result<FoundObject, ObjectError> {
-        let size = self.writer.len();
-        let mut published = self.publish(condition).await;
-        if is_taken(&published) && self.make_room().await? {
-            published = self.publish(condition).await;
-        }
-        let key = self.key.to_string();
-        match (published, condition) {
-            (Ok(linked), _) => Ok(FoundObject {
-                key,
-                inode: linked.inode,
-                version: ObjectVersion {
-                    id: linked.inode,
-                    size,
-                },
-                modified: linked.created.into(),
-            }),
-            (Err(ClientError::Refused(Refusal::IsDirectory)), _) => {
-                Err(ObjectError::InTheWay { key })
+    /// Makes the object visible, if the condition holds. After `Exists` or `Changed` the caller may
+    /// try another condition.
+    pub async fn finish(&mut self, condition: PutCondition) -> Result<FoundObject, ObjectError> {
+        for _ in 0..RACES_MAX {
+            let finished = match self.key.is_directory() {
+                true => self.mark_directory(condition).await?,
+                false => self.link_file(condition).await?,
+            };
+            if let Some(object) = finished {
+                self.tree.discard_older_nulls(&self.key).await?;
+                return Ok(object);
             }
-            (Err(ClientError::Refused(Refusal::Exists)), PutCondition::Absent) => {
-                Err(ObjectError::Exists { key })
-            }
-            (
-                Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)),
-                PutCondition::Is(_),
-            ) => Err(ObjectError::Changed { key }),
-            (Err(error), _) => Err(failed(&key)(error)),
+            self.follow_directory().await?;
         }
+        Err(self.tree.contended(&self.key).await)
     }
 
-    async fn publish(&mut self, condition: PutCondition) -> Result<Linked, ClientError> {
+    /// Returns `None` if the directory is gone, or a directory was in the way and is gone now.
+    async fn link_file(
+        &mut self,
+        condition: PutCondition,
+    ) -> Result<Option<FoundObject>, ObjectError> {
+        self.seal().await.map_err(failed(&self.key))?;
+        let size = self.len();
         let name = self.key.name();
-        let replace = match condition {
-            PutCondition::Always => Replace::Files,
-            PutCondition::Absent => Replace::Never,
-            PutCondition::Is(version) => return self.publish_version(version).await,
+        let unchanged = AttributeChange::default();
+        let published = match condition {
+            PutCondition::Always => self.file.link(name, Replace::Files, unchanged).await,
+            PutCondition::Absent => self.file.link(name, Replace::Never, unchanged).await,
+            PutCondition::Is(version) => self.link_over(version).await,
         };
-        let attributes = AttributeChange::default();
-        self.writer.link(name, replace, attributes).await
+        let key = self.key.to_string();
+        let refusal = match published {
+            Ok(linked) => return Ok(Some(self.found(linked, size))),
+            Err(ClientError::Refused(refusal)) => refusal,
+            Err(error) => return Err(failed(&key)(error)),
+        };
+        match (refusal, condition) {
+            (Refusal::Changed, _) => Err(ObjectError::Changed { key }),
+            (Refusal::NotFound, _) => Ok(None),
+            (Refusal::Exists | Refusal::IsDirectory, _) => {
+                match self.tree.make_room(self.dir, &self.key).await? {
+                    true => Ok(None),
+                    false => Err(ObjectError::Exists { key }),
+                }
+            }
+            (other, _) => Err(failed(&key)(other.into())),
+        }
     }
 
-    async fn publish_version(&mut self, before: ObjectVersion) -> Result<Linked, ClientError> {
-        let (dir, name) = (self.dir, self.key.name().clone());
-        let found = self.tree.client.lookup(dir, &name).await?;
+    async fn link_over(&mut self, before: ObjectVersion) -> Result<Linked, ClientError> {
+        let names = self.key.names();
+        let found = match self.tree.client.descend(self.tree.root, &names).await {
+            Err(error) if leads_nowhere(&error) => return Err(Refusal::Changed.into()),
+            found => found?,
+        };
         let content = found.attributes.map(|attributes| attributes.content());
         if content.map(ObjectVersion::from) != Some(before) {
             return Err(Refusal::Changed.into());
         }
-        let of = found.inode;
+        let target = PublishTarget::Version {
+            dir: self.dir,
+            name: self.key.name().clone(),
+            of: found.inode,
+            content,
+        };
+        self.publish(target).await
+    }
+
+    pub(crate) async fn publish(&mut self, target: PublishTarget) -> Result<Linked, ClientError> {
+        self.seal().await?;
         let publication = Publication {
-            target: PublishTarget::Version {
-                dir,
-                name,
-                of,
-                content,
-            },
+            target,
             attributes: self.tree.owner.of_file(),
             ctime: None,
         };
-        self.writer.publish(publication).await
+        self.file.publish(publication).await
     }
 
-    /// Removes a directory that has the key, if there are no objects in it. Returns whether the key
-    /// may be free now.
-    async fn make_room(&self) -> Result<bool, ObjectError> {
-        self.tree.make_room(self.dir, &self.key).await
+    /// The object that was published.
+    pub(crate) fn found(&self, Linked { inode, created }: Linked, size: u64) -> FoundObject {
+        let version = ObjectVersion { id: inode, size };
+        FoundObject {
+            record: self.record.clone(),
+            ..FoundObject::new(self.key.to_string(), inode, version, created.into())
+        }
     }
-}
 
-impl ObjectTree {
-    /// Removes a directory that has a key, if it is empty: to object stores there is none. Returns
-    /// whether it did. `InTheWay` if there are objects in it.
-    pub(crate) async fn make_room(
-        &self,
-        dir: InodeId,
-        key: &ObjectKey,
-    ) -> Result<bool, ObjectError> {
-        let found = match self.client.lookup(dir, key.name()).await {
-            Err(error) if error.is_not_found() => return Ok(true),
-            found => found.map_err(failed(key))?,
+    /// Gives the file its extended attributes, all at once, before it becomes visible.
+    async fn seal(&mut self) -> Result<(), ClientError> {
+        if self.is_sealed || self.xattrs.is_empty() && self.record.is_none() {
+            return Ok(());
+        }
+        let id = self.file.reserve().await?;
+        let size = self.len();
+        let record = self.record.clone();
+        let record = record
+            .map(|record| StoredRecord::encode(ObjectVersion { id, size }, record, Vec::new()));
+        let all = self.xattrs.iter().cloned().chain(record);
+        let client = &self.tree.client;
+        try_join_all(all.map(|xattr| client.set_xattr(id, xattr, XattrMode::Set))).await?;
+        self.is_sealed = true;
+        Ok(())
+    }
+
+    /// Stores a key that ends with `/` in its directory. Returns `None` if that is gone.
+    async fn mark_directory(
+        &mut self,
+        condition: PutCondition,
+    ) -> Result<Option<FoundObject>, ObjectError> {
+        let (tree, key, dir) = (&self.tree, &self.key, self.dir);
+        let record = self.record.clone();
+        let record = record.ok_or_else(|| key.refuse(BadKey::Directory))?;
+        let content = self.file.read_at(0, DIRECTORY_CONTENT_BYTES_MAX).await;
+        let content = content.map_err(failed(key))?;
+        let size = content.len() as u64;
+        let record = StoredRecord::encode(ObjectVersion { id: dir, size }, record, content.into());
+        let mode = match condition {
+            PutCondition::Absent => XattrMode::Create,
+            PutCondition::Always | PutCondition::Is(_) => XattrMode::Set,
         };
-        if found.inode.kind() != InodeKind::Directory {
-            return Ok(false);
-        }
-        match self
-            .remove_empty(dir, key.name())
-            .await
-            .map_err(failed(key))?
-        {
-            true => Ok(true),
-            false => Err(ObjectError::InTheWay {
-                key: key.to_string(),
-            }),
+        let marked = async {
+            tree.client.set_xattr(dir, record, mode).await?;
+            tree.clear_properties(dir).await?;
+            let all = self.xattrs.iter().cloned();
+            try_join_all(all.map(|xattr| tree.client.set_xattr(dir, xattr, XattrMode::Set))).await
+        };
+        match marked.await {
+            Err(ClientError::Refused(Refusal::Exists)) => {
+                let key = key.to_string();
+                Err(ObjectError::Exists { key })
+            }
+            Err(error) if !error.is_not_found() => Err(failed(key)(error)),
+            Ok(_) | Err(_) => Ok(tree.current(key).await?.filter(|found| found.inode == dir)),
         }
     }
-}
 
-/// Whether a file or a directory has the name.
-pub(crate) const fn is_taken<T>(outcome: &Result<T, ClientError>) -> bool {
-    matches!(
-        outcome,
-        Err(ClientError::Refused(Refusal::Exists | Refusal::IsDirectory))
-    )
+    /// Makes the directory of the key again, after another client has deleted its last object. A
+    /// file can be published only on its shard, so the content moves if that is another one.
+    async fn follow_directory(&mut self) -> Result<(), ObjectError> {
+        let dir = self.tree.directory_for(&self.key).await?;
+        if dir == self.dir {
+            return Ok(());
+        }
+        let mut moved = self.tree.writer_in(dir, &self.key).file;
+        while moved.len() < self.len() {
+            let bytes = self.file.read_at(moved.len(), MOVED_BYTES).await;
+            let written = moved.write(&bytes.map_err(failed(&self.key))?).await;
+            written.map_err(failed(&self.key))?;
+        }
+        (self.dir, self.file, self.is_sealed) = (dir, moved, false);
+        Ok(())
+    }
 }

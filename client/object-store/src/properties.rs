@@ -1,20 +1,23 @@
-//! Attributes of objects are extended attributes of files, where programs on a mount find them,
+//! Properties of objects are extended attributes of files, where programs on a mount find them,
 //! too.
-//!
-//! | attribute | extended attribute |
-//! |---|---|
-//! | `Content-Type` | `user.mime_type`, as desktops call it |
-//! | `Cache-Control`, `Content-Disposition`, `Content-Encoding`, `Content-Language` |
-//! `user.http.cache-control` and so on |
-//! | metadata `key` | `user.object.key` |
 
-use eggs_proto::{Xattr, XattrName};
+use std::collections::BTreeMap;
+
+use eggs_client::ClientError;
+use eggs_proto::{
+    InodeId, Refusal, XATTR_VALUE_BYTES_MAX, Xattr, XattrMode, XattrName, xattrs_fit,
+};
 use object_store::{Attribute, Attributes};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::object_error::failed;
-use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree};
+use crate::record::{PARTS, RECORD, StoredRecord, decode_parts};
+use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, PartSummary};
 
 const METADATA: &str = "user.object.";
+const EXPIRES: &str = "user.http.expires";
+const TAGS: &str = "user.object-tags";
 const NAMED: [(Attribute, &str); 5] = [
     (Attribute::ContentType, "user.mime_type"),
     (Attribute::CacheControl, "user.http.cache-control"),
@@ -26,62 +29,210 @@ const NAMED: [(Attribute, &str); 5] = [
     (Attribute::ContentLanguage, "user.http.content-language"),
 ];
 
-impl ObjectTree {
-    /// The attributes of an object. Extended attributes that stand for none, or are no text, are
-    /// left out.
-    pub async fn properties(&self, object: &FoundObject) -> Result<Attributes, ObjectError> {
-        let all = match self.client.xattrs(object.inode).await {
-            Err(error) if error.is_not_found() => {
-                let key = object.key.clone();
-                return Err(ObjectError::NotFound { key });
-            }
-            all => all.map_err(failed(&object.key))?,
-        };
-        let text = |bytes| String::from_utf8(bytes).ok();
-        let all = all.into_iter().filter_map(|xattr| {
-            let name = text(xattr.name.as_bytes().to_vec())?;
-            Some((name, text(xattr.value)?))
-        });
-        Ok(attributes_of(all))
+/// Tags, by their keys.
+pub type ObjectTags = BTreeMap<String, String>;
+
+/// What a writer says about an object.
+///
+/// | property | extended attribute |
+/// |---|---|
+/// | `Content-Type` | `user.mime_type`, as desktops call it |
+/// | `Cache-Control`, `Expires`, other `Content-*` | `user.http.cache-control` and so on |
+/// | metadata `key` | `user.object.key` |
+/// | tags | `user.object-tags`, a JSON object |
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ObjectProperties {
+    /// Headers and metadata.
+    pub attributes: Attributes,
+    /// The header `Expires`, as an HTTP date.
+    pub expires: Option<String>,
+    /// The tags. They are the only property that can change later.
+    pub tags: ObjectTags,
+}
+
+impl From<Attributes> for ObjectProperties {
+    fn from(attributes: Attributes) -> Self {
+        Self {
+            attributes,
+            ..Self::default()
+        }
     }
 }
 
-/// The extended attributes that an object is going to have.
-pub(crate) fn xattrs_of(
-    key: &ObjectKey,
-    attributes: &Attributes,
-) -> Result<Vec<Xattr>, ObjectError> {
-    let each = attributes.iter().map(|(attribute, value)| {
-        let bad = || ObjectError::BadAttribute {
+impl ObjectProperties {
+    /// The extended attributes that stand for them. Leaves room for the record and the parts.
+    pub(crate) fn xattrs(&self, key: &ObjectKey) -> Result<Vec<Xattr>, ObjectError> {
+        let bad = |attribute: String| ObjectError::BadAttribute {
             key: key.to_string(),
-            attribute: format!("{attribute:?}"),
+            attribute,
         };
-        let name = match attribute {
-            Attribute::Metadata(name) => format!("{METADATA}{name}"),
-            other => {
-                let named = NAMED.iter().find(|(attribute, _)| attribute == other);
-                named.ok_or_else(bad)?.1.to_owned()
+        let mut all = Vec::new();
+        for (attribute, value) in &self.attributes {
+            let name = match attribute {
+                Attribute::Metadata(name) => Some(format!("{METADATA}{name}")),
+                other => {
+                    let named = NAMED.iter().find(|(attribute, _)| attribute == other);
+                    named.map(|(_, name)| (*name).to_owned())
+                }
+            };
+            let name = name.and_then(|name| XattrName::new(name).ok());
+            let name = name.filter(|_| value.len() <= XATTR_VALUE_BYTES_MAX);
+            all.push(Xattr {
+                name: name.ok_or_else(|| bad(format!("{attribute:?}")))?,
+                value: value.as_bytes().to_vec(),
+            });
+        }
+        all.extend(self.expires.clone().map(|date| xattr(EXPIRES, date.into())));
+        if !self.tags.is_empty() {
+            all.push(xattr(TAGS, json(&self.tags)));
+        }
+        let own = [RECORD, PARTS].map(|name| xattr(name, Vec::new()));
+        let pairs = all.iter().chain(&own);
+        if xattrs_fit(pairs.map(|xattr| (&xattr.name, xattr.value.as_slice()))) {
+            Ok(all)
+        } else {
+            Err(bad("set: it is too large".to_owned()))
+        }
+    }
+
+    /// The properties that extended attributes stand for. Others are left out.
+    pub(crate) fn of(xattrs: &[Xattr]) -> Self {
+        let mut properties = Self::default();
+        for xattr in xattrs {
+            let name = std::str::from_utf8(xattr.name.as_bytes());
+            let (Ok(name), Ok(value)) = (name, String::from_utf8(xattr.value.clone())) else {
+                continue;
+            };
+            if let Some((attribute, _)) = NAMED.iter().find(|(_, known)| *known == name) {
+                properties
+                    .attributes
+                    .insert(attribute.clone(), value.into());
+            } else if let Some(name) = name.strip_prefix(METADATA) {
+                let attribute = Attribute::Metadata(name.to_owned().into());
+                properties.attributes.insert(attribute, value.into());
+            } else if name == EXPIRES {
+                properties.expires = Some(value);
+            } else if name == TAGS {
+                properties.tags = serde_json::from_str(&value).unwrap_or_default();
             }
-        };
-        Ok(Xattr {
-            name: XattrName::new(name).map_err(|_| bad())?,
-            value: value.as_bytes().to_vec(),
-        })
-    });
-    each.collect()
+        }
+        properties
+    }
 }
 
-/// The attributes that extended attributes stand for.
-pub(crate) fn attributes_of(xattrs: impl IntoIterator<Item = (String, String)>) -> Attributes {
-    let each = xattrs.into_iter().filter_map(|(name, value)| {
-        let named = NAMED.iter().find(|(_, known)| *known == name);
-        let attribute = match named {
-            Some((attribute, _)) => attribute.clone(),
-            None => Attribute::Metadata(name.strip_prefix(METADATA)?.to_owned().into()),
+impl ObjectTree {
+    /// Returns the properties of an object, and fills in its record.
+    pub async fn describe(
+        &self,
+        object: &mut FoundObject,
+    ) -> Result<ObjectProperties, ObjectError> {
+        let all = self.client.xattrs(object.inode).await;
+        let all = all.map_err(|error| object.error(error))?;
+        if !object.inode.is_directory() {
+            let mut found = all.iter();
+            let found = found.find(|xattr| xattr.name.as_bytes() == RECORD.as_bytes());
+            object.record =
+                found.and_then(|xattr| StoredRecord::of_file(&xattr.value, object.version));
+        }
+        Ok(ObjectProperties::of(&all))
+    }
+
+    /// The parts of a described object, in order. It has none if it was written in one piece.
+    pub async fn parts_of(&self, object: &FoundObject) -> Result<Vec<PartSummary>, ObjectError> {
+        let Some(count @ 1..) = object.record.as_ref().map(|record| record.digest.parts) else {
+            return Ok(Vec::new());
         };
-        Some((attribute, value))
-    });
-    each.collect()
+        let bytes = self.xattr(object.inode, PARTS).await;
+        let bytes = bytes.map_err(|error| object.error(error))?;
+        let parts = bytes.and_then(|bytes| decode_parts(&bytes, count, object.version.size));
+        Ok(parts.unwrap_or_default())
+    }
+
+    /// Replaces all tags of an object in one step.
+    pub async fn set_tags(
+        &self,
+        object: &FoundObject,
+        tags: &ObjectTags,
+    ) -> Result<(), ObjectError> {
+        let value = (!tags.is_empty()).then(|| json(tags));
+        let set = self.set_xattr(object.inode, TAGS, value).await;
+        set.map_err(|error| object.error(error))
+    }
+
+    /// Reads a setting of this tree: JSON in the extended attribute `user.eggs.NAME` of its
+    /// directory. Returns `None` if there is none, or if it is no `T`.
+    pub async fn setting<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ObjectError> {
+        let bytes = self.xattr(self.root, &format!("user.eggs.{name}")).await;
+        let bytes = bytes.map_err(failed(self))?;
+        Ok(bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()))
+    }
+
+    /// Stores a setting of at most 64 KiB, or removes it.
+    pub async fn set_setting<T: Serialize + Sync>(
+        &self,
+        name: &str,
+        value: Option<&T>,
+    ) -> Result<(), ObjectError> {
+        let name = format!("user.eggs.{name}");
+        let set = self.set_xattr(self.root, &name, value.map(json)).await;
+        set.map_err(failed(self))
+    }
+
+    pub(crate) async fn xattr(
+        &self,
+        inode: InodeId,
+        name: &str,
+    ) -> Result<Option<Vec<u8>>, ClientError> {
+        match self.client.xattr(inode, &xattr_name(name)).await {
+            Err(ClientError::Refused(Refusal::NoAttribute)) => Ok(None),
+            value => value.map(Some),
+        }
+    }
+
+    /// Sets an extended attribute, or removes it if it exists.
+    pub(crate) async fn set_xattr(
+        &self,
+        inode: InodeId,
+        name: &str,
+        value: Option<Vec<u8>>,
+    ) -> Result<(), ClientError> {
+        let done = match value {
+            Some(value) => {
+                let xattr = xattr(name, value);
+                self.client.set_xattr(inode, xattr, XattrMode::Set).await
+            }
+            None => self.client.remove_xattr(inode, &xattr_name(name)).await,
+        };
+        match done {
+            Err(ClientError::Refused(Refusal::NoAttribute)) => Ok(()),
+            done => done,
+        }
+    }
+
+    /// Removes the properties that a directory has as an object.
+    pub(crate) async fn clear_properties(&self, dir: InodeId) -> Result<(), ClientError> {
+        let all = self.client.xattrs(dir).await?;
+        let is_property =
+            |one: &&Xattr| ObjectProperties::of(std::slice::from_ref(*one)) != Default::default();
+        let names: Vec<_> = all.iter().filter(is_property).collect();
+        for Xattr { name, value: _ } in names {
+            self.set_xattr(dir, &name.to_string(), None).await?;
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn xattr_name(name: &str) -> XattrName {
+    XattrName::new(name).expect("the name is a short text")
+}
+
+pub(crate) fn xattr(name: &str, value: Vec<u8>) -> Xattr {
+    let name = xattr_name(name);
+    Xattr { name, value }
+}
+
+pub(crate) fn json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("texts and numbers can be encoded")
 }
 
 #[cfg(test)]
@@ -89,26 +240,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_come_back() {
-        let key = ObjectKey::new("a").unwrap();
+    fn properties_come_back() {
         let mut attributes: Attributes = NAMED
             .iter()
             .map(|(attribute, name)| (attribute.clone(), *name))
             .collect();
         attributes.insert(Attribute::Metadata("owner".into()), "a b".into());
-        let xattrs = xattrs_of(&key, &attributes).unwrap().into_iter();
-        let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-        let xattrs = xattrs.map(|xattr| (text(xattr.name.as_bytes()), text(&xattr.value)));
-        assert_eq!(attributes_of(xattrs), attributes);
+        let properties = ObjectProperties {
+            attributes,
+            expires: Some("soon".to_owned()),
+            tags: [("a".to_owned(), "\"b\"".to_owned())].into(),
+        };
+        let xattrs = properties.xattrs(&ObjectKey::new("a").unwrap()).unwrap();
+        assert_eq!(ObjectProperties::of(&xattrs), properties);
     }
 
     #[test]
     fn what_has_no_place_is_refused() {
-        let key = ObjectKey::new("a").unwrap();
-        let long = Attribute::Metadata("x".repeat(255).into());
-        for attribute in [Attribute::StorageClass, long] {
-            let attributes = Attributes::from_iter([(attribute, "x")]);
-            let refused = xattrs_of(&key, &attributes);
+        let named = |name: String| Attribute::Metadata(name.into());
+        let many = (0..200).map(|at| named(at.to_string())).collect();
+        for all in [
+            vec![Attribute::StorageClass],
+            vec![named("x".repeat(255))],
+            many,
+        ] {
+            let attributes: Attributes = all.into_iter().map(|one| (one, "x")).collect();
+            let refused = ObjectProperties::from(attributes).xattrs(&ObjectKey::new("a").unwrap());
             assert!(matches!(refused, Err(ObjectError::BadAttribute { .. })));
         }
     }

@@ -1,40 +1,193 @@
-//! Deleting objects.
+//! Deleting objects and versions.
 
 use eggs_client::ClientError;
-use eggs_proto::{InodeKind, Refusal};
+use eggs_proto::shard::{DiscardVersion, MarkDeleted, MarkerKind, Replace};
+use eggs_proto::{AttributeChange, InodeId, NewTime, Refusal};
 
+use crate::directories::{IMPLICIT, RACES_MAX};
+use crate::history::HistoryEntry;
 use crate::object_error::{failed, leads_nowhere};
-use crate::{ObjectError, ObjectKey, ObjectTree};
-
-/// How often an object is looked up again because another one had its key a moment later.
-const RACES_MAX: u32 = 8;
+use crate::record::RECORD;
+use crate::{FoundObject, KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId, Versioning};
 
 impl ObjectTree {
-    /// Deletes an object; it becomes an old version. Its directory stays, and is not shown if it is
-    /// empty.
+    /// Deletes the object that has a key; it becomes an old version. Fails with `NotFound` if there
+    /// is none.
     pub async fn remove(&self, key: &ObjectKey) -> Result<(), ObjectError> {
-        let missing = || ObjectError::NotFound {
-            key: key.to_string(),
-        };
-        let dir = self.directory(key.directories()).await;
-        let dir = dir.map_err(failed(key))?.ok_or_else(missing)?;
         for _ in 0..RACES_MAX {
-            let found = match self.client.lookup(dir, key.name()).await {
-                Err(error) if leads_nowhere(&error) => return Err(missing()),
-                found => found.map_err(failed(key))?.inode,
-            };
-            // A symlink may be there for others.
-            if found.kind() != InodeKind::File {
-                return Err(missing());
-            }
-            match self.client.unlink(dir, key.name(), Some(found)).await {
-                Err(ClientError::Refused(Refusal::Changed)) => {}
-                Err(error) if leads_nowhere(&error) => return Err(missing()),
-                removed => return removed.map_err(failed(key)),
+            match self.unlink(key, &self.find(key).await?).await {
+                Err(ObjectError::Changed { .. }) => {}
+                removed => return removed,
             }
         }
-        Err(ObjectError::Changed {
+        Err(self.contended(key).await)
+    }
+
+    /// Deletes a key as S3 does. A key without an object is no error. With versioning, the key gets
+    /// a delete marker, whose id is returned.
+    ///
+    /// With `expected`, fails with `Changed` unless the key still has the file of that object.
+    pub async fn delete(
+        &self,
+        key: &ObjectKey,
+        expected: Option<&FoundObject>,
+    ) -> Result<Option<VersionId>, ObjectError> {
+        let kind = match self.versioning {
+            _ if key.is_directory() => return self.unmark_directory(key).await.map(|()| None),
+            Versioning::Enabled { .. } => MarkerKind::Numbered,
+            Versioning::Suspended { .. } => MarkerKind::Null,
+            Versioning::Off => {
+                let removed = match expected {
+                    Some(object) => self.unlink(key, object).await,
+                    None => self.remove(key).await,
+                };
+                return unless_gone(removed).map(|()| None);
+            }
+        };
+        let change = MarkDeleted {
+            dir: match self.directory_for(key).await {
+                // A file is on the way, so the key has no object and can have no marker.
+                Err(ObjectError::InTheWay { .. }) => return Ok(None),
+                dir => dir?,
+            },
+            name: key.name().clone(),
+            expected: expected.map(|object| object.inode),
+            kind,
+        };
+        let marker = self.client.mark_deleted(change).await;
+        let marker = marker.map_err(|error| changed(key, error))?.inode;
+        self.discard_older_nulls(key).await?;
+        Ok(Some(match kind {
+            MarkerKind::Numbered => VersionId::Marker(marker),
+            MarkerKind::Null => VersionId::Null,
+        }))
+    }
+
+    /// Deletes one version or delete marker. If it was the newest one, the one before takes its
+    /// place. `eggscli undelete` can restore a version for another day.
+    pub async fn delete_version(
+        &self,
+        key: &ObjectKey,
+        version: &KeyVersion,
+    ) -> Result<(), ObjectError> {
+        let inode = match (version, self.versioning) {
+            (KeyVersion::Object(object), Versioning::Off) => {
+                return unless_gone(self.unlink(key, object).await);
+            }
+            (KeyVersion::Object(_), _) if key.is_directory() => {
+                return self.unmark_directory(key).await;
+            }
+            (KeyVersion::Object(object), _) => object.inode,
+            (KeyVersion::Marker { id, inode, .. }, _) => match id {
+                VersionId::Absence(_) => return self.restore(key, *inode).await,
+                VersionId::Null | VersionId::Content(_) | VersionId::Marker(_) => *inode,
+            },
+        };
+        let dir = self.directory(key.directories()).await;
+        let Some(dir) = dir.map_err(failed(key))? else {
+            return Ok(());
+        };
+        let change = DiscardVersion {
+            dir,
+            name: key.name().clone(),
+            inode,
+            since: self.versioning.since(),
+        };
+        match self.client.discard_version(change).await {
+            // Another client has deleted it.
+            Err(ClientError::Refused(Refusal::NoSnapshot | Refusal::NotFound)) => Ok(()),
+            discarded => discarded.map_err(failed(key)),
+        }
+    }
+
+    /// While versioning is suspended, a new `null` version or marker replaces the one before.
+    pub(crate) async fn discard_older_nulls(&self, key: &ObjectKey) -> Result<(), ObjectError> {
+        if !matches!(self.versioning, Versioning::Suspended { .. }) {
+            return Ok(());
+        }
+        let history = self.history(key).await?;
+        let mut all = self.resolve(&history.key, &history.entries).await?;
+        all.retain(|version| version.id() == VersionId::Null);
+        for older in all.iter().skip(1) {
+            self.delete_version(key, older).await?;
+        }
+        Ok(())
+    }
+
+    /// Takes the name from the file of an object.
+    async fn unlink(&self, key: &ObjectKey, object: &FoundObject) -> Result<(), ObjectError> {
+        if key.is_directory() {
+            return self.unmark_directory(key).await;
+        }
+        let dir = self.directory(key.directories()).await;
+        let dir = dir.map_err(failed(key))?.ok_or_else(|| key.missing())?;
+        match self
+            .client
+            .unlink(dir, key.name(), Some(object.inode))
+            .await
+        {
+            Err(error) if leads_nowhere(&error) => return Err(key.missing()),
+            removed => removed.map_err(|error| changed(key, error))?,
+        }
+        self.prune(key.directories()).await;
+        Ok(())
+    }
+
+    /// Makes the directory of a key an implicit one, which exists only for what is in it.
+    async fn unmark_directory(&self, key: &ObjectKey) -> Result<(), ObjectError> {
+        let (way, implicit) = (key.names(), Some(NewTime::At(IMPLICIT)));
+        let unmark = async {
+            let dir = self.directory(&way).await?.ok_or(Refusal::NotFound)?;
+            let change = AttributeChange {
+                atime: implicit,
+                ..AttributeChange::default()
+            };
+            self.client.set_attributes(dir, change).await?;
+            self.set_xattr(dir, RECORD, None).await?;
+            self.clear_properties(dir).await
+        };
+        match unmark.await {
+            Err(error) if error.is_not_found() => return Ok(()),
+            unmarked => unmarked.map_err(failed(key))?,
+        }
+        self.prune(&way).await;
+        Ok(())
+    }
+
+    /// Gives the key back to a file that a program outside of S3 has deleted, unless the key has
+    /// changed since.
+    async fn restore(&self, key: &ObjectKey, file: InodeId) -> Result<(), ObjectError> {
+        let history = self.history(key).await?;
+        let dir = self.directory(key.directories()).await;
+        let (Some(dir), [HistoryEntry::Absence(old), ..]) =
+            (dir.map_err(failed(key))?, history.entries.as_slice())
+        else {
+            return Ok(());
+        };
+        if old.inode != file {
+            return Ok(());
+        }
+        let restored = self.client.undelete(dir, old, key.name(), Replace::Never);
+        match restored.await {
+            Err(ClientError::Refused(Refusal::Exists | Refusal::NoSnapshot)) => Ok(()),
+            restored => restored.map_err(failed(key)),
+        }
+    }
+}
+
+/// Deleting what is not there is no error.
+fn unless_gone(removed: Result<(), ObjectError>) -> Result<(), ObjectError> {
+    match removed {
+        Err(ObjectError::NotFound { .. }) => Ok(()),
+        removed => removed,
+    }
+}
+
+fn changed(key: &ObjectKey, error: ClientError) -> ObjectError {
+    match error {
+        ClientError::Refused(Refusal::Changed) => ObjectError::Changed {
             key: key.to_string(),
-        })
+        },
+        other => failed(key)(other),
     }
 }

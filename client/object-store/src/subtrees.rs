@@ -1,11 +1,11 @@
 //! Directories directly below a tree: buckets.
 
 use eggs_client::ClientError;
-use eggs_proto::{FileTime, LIST_ENTRIES_MAX, Refusal};
+use eggs_proto::{FileTime, LIST_ENTRIES_MAX, PolicyKind, Refusal};
 
+use crate::key::text_of;
 use crate::object_error::failed;
-use crate::ordered_names::text_of;
-use crate::{ObjectError, ObjectKey, ObjectTree};
+use crate::{ObjectError, ObjectKey, ObjectTree, Versioning};
 
 /// Most directories that are listed.
 const SUBTREES_MAX: usize = 100_000;
@@ -24,7 +24,7 @@ impl ObjectTree {
                 .iter()
                 .filter(|entry| entry.dentry.inode.is_directory());
             found.extend(directories.filter_map(|entry| {
-                let name = text_of(entry)?.to_owned();
+                let name = text_of(&entry.name)?.to_owned();
                 Some((name, entry.dentry.created.into()))
             }));
             if !page.more || after.is_none() || found.len() > SUBTREES_MAX {
@@ -59,18 +59,25 @@ impl ObjectTree {
         }
     }
 
-    /// Removes a directory in which there are no objects. `InTheWay` if there are.
+    /// Removes a directory in which there are no objects and no versions. `InTheWay` if there are.
     pub async fn remove_subtree(&self, key: &ObjectKey) -> Result<(), ObjectError> {
-        let missing = || ObjectError::NotFound {
-            key: key.to_string(),
-        };
-        self.subtree(key).await?;
+        let tree = self.subtree(key).await?;
         let dir = self.directory(key.directories()).await;
-        let dir = dir.map_err(failed(key))?.ok_or_else(missing)?;
-        if self.make_room(dir, key).await? {
-            Ok(())
-        } else {
-            Err(missing())
+        let dir = dir.map_err(failed(key))?.ok_or_else(|| key.missing())?;
+        if !self.make_room(dir, key).await? {
+            return Err(key.missing());
+        }
+        if tree.versioning == Versioning::Off {
+            return Ok(());
+        }
+        // What the removed directory still holds may expire now.
+        match self
+            .client
+            .clear_policy(tree.root, PolicyKind::Snapshot)
+            .await
+        {
+            Err(ClientError::Refused(Refusal::Denied(_) | Refusal::NotFound)) => Ok(()),
+            cleared => cleared.map_err(failed(key)),
         }
     }
 }

@@ -28,6 +28,12 @@ impl Reader {
         self.file.inode().into()
     }
 
+    /// The version of the content.
+    #[getter]
+    fn version(&self) -> u64 {
+        self.file.content().version.into()
+    }
+
     /// Fills a buffer with the bytes at an offset and returns how many there were: fewer only at
     /// the end of the file.
     fn read_into(&self, py: Python<'_>, offset: u64, buffer: &Bound<'_, PyAny>) -> PyResult<usize> {

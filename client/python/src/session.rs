@@ -7,6 +7,7 @@ use std::time::Duration;
 use eggs_client::blocking::{BlockingClient, BlockingError, Listing, OpenMode, RangeRead};
 use eggs_client::{ClientConfig, FollowLast, credentials};
 use eggs_proto::shard::Replace;
+use eggs_proto::{ContentStamp, InodeId};
 use eggs_rpc::{Credentials, CredentialsError, PeerRole};
 use pyo3::exceptions::{PyFileNotFoundError, PyPermissionError, PyValueError};
 use pyo3::{Bound, Py, PyAny, PyErr, PyResult, Python, pyclass, pymethods};
@@ -121,6 +122,21 @@ impl Session {
         Ok(Reader { file, path })
     }
 
+    /// Opens the content of another reader. The path only names the file in errors.
+    fn reopen(
+        &self,
+        py: Python<'_>,
+        path: Vec<u8>,
+        inode: u64,
+        version: u64,
+        size: u64,
+    ) -> PyResult<Reader> {
+        let (inode, version) = (inode_id(inode)?, inode_id(version)?);
+        let content = ContentStamp { version, size };
+        let file = self.on(py, &[&path], |client| client.reopen(inode, content))?;
+        Ok(Reader { file, path })
+    }
+
     /// Opens many files for reading at once.
     fn open_many(&self, py: Python<'_>, paths: Vec<Vec<u8>>) -> PyResult<Vec<Reader>> {
         let files = py.detach(|| self.0.open_many(&paths));
@@ -200,6 +216,10 @@ impl Entries {
             }
         }
     }
+}
+
+fn inode_id(number: u64) -> PyResult<InodeId> {
+    InodeId::try_from(number).map_err(|error| PyValueError::new_err(error.to_string()))
 }
 
 fn addresses(text: &str) -> PyResult<Vec<SocketAddr>> {

@@ -21,7 +21,8 @@ pub(crate) fn has_raised() -> bool {
             true
         }
     });
-    raised.unwrap_or(true) // the interpreter is going away
+    // While the interpreter exits, finalizers still publish the files that the program left open.
+    raised.unwrap_or(false)
 }
 
 /// What the handler raised on this thread.

@@ -59,6 +59,20 @@ impl Writer {
         })
     }
 
+    /// Returns the bytes of the file so far. When it appends, the old bytes count too.
+    fn size(&self, py: Python<'_>) -> PyResult<u64> {
+        self.with(py, |file| Ok(file.as_ref().ok_or(given_up())?.len()))
+    }
+
+    /// Fills a buffer with appended bytes and returns their number: fewer only at the end.
+    fn read_into(&self, py: Python<'_>, offset: u64, buffer: &Bound<'_, PyAny>) -> PyResult<usize> {
+        let mut memory = Memory::of(buffer)?;
+        let into = memory.bytes_mut()?;
+        self.with(py, |file| {
+            file.as_mut().ok_or(given_up())?.read_at(offset, into)
+        })
+    }
+
     /// Makes the file visible and returns the number of its inode.
     fn publish(&self, py: Python<'_>) -> PyResult<u64> {
         self.with(py, |file| {

@@ -12,6 +12,7 @@ import tempfile
 import uuid
 from collections.abc import Iterator
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -80,3 +81,9 @@ def home(cluster: Path) -> Iterator[str]:
     fs.mkdir(path)
     yield path
     fs.rmtree(path)
+
+
+@pytest.fixture
+def spec(cluster: Path) -> Any:
+    """The cluster as a file system of fsspec."""
+    return pytest.importorskip("fsspec").filesystem("eggsfs")

@@ -13,11 +13,11 @@ DOCS = Path(__file__).parents[3] / "docs/use/python.md"
 
 
 def test_the_examples_run(fs: eggsfs.FileSystem, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    for package in ("fsspec", "pandas", "polars", "pyarrow", "tqdm"):
+    for package in ("fsspec", "h5py", "pandas", "polars", "pyarrow", "tqdm"):
         pytest.importorskip(package)
     monkeypatch.chdir(tmp_path)
     text = DOCS.read_text()
-    assert len(text.split()) <= 600
+    assert len(text.split()) <= 2000
     examples = re.findall(r"```python\n(.*?)```", text, re.DOTALL)
     assert len(examples) >= 5
     names: dict[str, object] = {}

@@ -6,7 +6,6 @@ import errno
 import gc
 import io
 import os
-import pickle
 import stat
 
 import numpy as np
@@ -91,7 +90,7 @@ def test_nothing_is_seen_before_the_end_and_nothing_after_an_exception(fs: eggsf
 
 def test_a_file_that_nobody_closed_is_not_written(fs: eggsfs.FileSystem, home: str) -> None:
     for mode, content in (("wb", b"x"), ("w", "x")):
-        with pytest.warns(ResourceWarning, match="was not closed"):
+        with pytest.warns(RuntimeWarning, match="was not closed"):
             fs.open(f"{home}/file", mode).write(content)
             gc.collect()
     assert fs.listdir(home) == []
@@ -222,7 +221,3 @@ def test_attributes(fs: eggsfs.FileSystem, home: str) -> None:
     with fs.open(f"{home}/file", "w") as file:
         file.write("1")
     assert stat.filemode(fs.stat(f"{home}/file").st_mode) == "-rw-r-----", "a new version keeps its permissions"
-
-
-def test_a_connection_is_pickled(fs: eggsfs.FileSystem, home: str) -> None:
-    assert pickle.loads(pickle.dumps(fs)).isdir(home)

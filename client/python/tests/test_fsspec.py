@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import itertools
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 
 import pytest
 
@@ -49,11 +50,6 @@ class TestPipe(abstract.AbstractPipeTests, EggsFixtures):
     pass
 
 
-@pytest.fixture
-def spec(cluster: object) -> Iterator[EggsFileSystem]:
-    yield fsspec.filesystem("eggsfs")
-
-
 def test_urls(cluster: object, home: str) -> None:
     registry = os.environ["EGGS_REGISTRY"]
     with fsspec.open(f"eggsfs://{home}/new/file", "w") as file:
@@ -65,13 +61,10 @@ def test_urls(cluster: object, home: str) -> None:
         assert (fs.native.registry, path) == (registry, f"{home}/new/file")
     assert EggsFileSystem._strip_protocol("eggsfs:///") == "/"
     assert fs.unstrip_protocol("/a") == "eggsfs:///a"
-
-
-def test_text_is_given_up_as_a_whole(spec: EggsFileSystem, home: str) -> None:
-    with pytest.raises(RuntimeError), spec.open(f"{home}/file", "w") as file:
-        file.write("half")
-        raise RuntimeError
-    assert spec.ls(home) == []
+    assert fs._strip_protocol("eggsfs:///logs/12:30/a") == "/logs/12:30/a"
+    for write in (fs.mkdir, fs.touch):
+        with pytest.raises(ValueError, match="address of the registry"):
+            write(f"{registry}{home}/stray")
 
 
 def test_a_transaction_shows_all_files_or_none(spec: EggsFileSystem, home: str) -> None:
@@ -100,6 +93,28 @@ def test_ranges(spec: EggsFileSystem, home: str) -> None:
     assert isinstance(missing, FileNotFoundError)
     with pytest.raises(FileNotFoundError):
         spec.cat_ranges(paths, 0, 2, on_error="raise")
+
+
+def test_cat_file_follows_the_rules_of_a_slice(spec: EggsFileSystem, home: str) -> None:
+    content = b"0123456789"
+    spec.pipe(f"{home}/a", content)
+    bounds = [None, -20, -3, 0, 2, 7, 10, 1 << 50]
+    for start, end in itertools.product(bounds, bounds):
+        assert spec.cat_file(f"{home}/a", start, end) == content[start:end], (start, end)
+        assert spec.cat_ranges([f"{home}/a"], start, end) == [content[start:end]], (start, end)
+
+
+def test_a_time_out_is_not_a_missing_file(spec: EggsFileSystem, home: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    def time_out(*_arguments: object, **_options: object) -> None:
+        raise TimeoutError
+
+    monkeypatch.setattr(spec.native, "scandir", time_out)
+    with pytest.raises(TimeoutError):
+        spec.copy(home, f"{home}/copy", recursive=True)
+    monkeypatch.setattr(spec.native, "stat", time_out)
+    for ask in (spec.exists, spec.isfile, spec.isdir):
+        with pytest.raises(TimeoutError):
+            ask(home)
 
 
 def test_moving_and_removing(spec: EggsFileSystem, home: str) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 import pytest
 
@@ -69,19 +71,21 @@ def test_xarray(url: str, fs: eggsfs.FileSystem, home: str) -> None:
     xr.testing.assert_identical(xr.open_zarr(f"{url}/weather.zarr", consolidated=False).load(), weather)
     pytest.importorskip("h5netcdf")
     with fs.open(f"{home}/weather.nc", "wb") as file:
-        file.write(weather.to_netcdf(engine="h5netcdf"))
+        weather.to_netcdf(file, engine="h5netcdf")
     with fs.open(f"{home}/weather.nc", "rb") as file:
         xr.testing.assert_identical(xr.open_dataset(file, engine="h5netcdf").load(), weather)
 
 
-def test_h5py(fs: eggsfs.FileSystem, home: str, tmp_path: object) -> None:
+@pytest.mark.parametrize("mode", ["wb", "w+b"])
+def test_h5py_writes_directly(fs: eggsfs.FileSystem, home: str, mode: str) -> None:
     h5py = pytest.importorskip("h5py")
-    with h5py.File(f"{tmp_path}/local.h5", "w") as local:
-        local.create_dataset("numbers", data=np.arange(300_000), chunks=(10_000,), compression="gzip")
-    with open(f"{tmp_path}/local.h5", "rb") as local, fs.open(f"{home}/file.h5", "wb") as file:
-        file.write(local.read())
+    with fs.open(f"{home}/file.h5", mode) as file, h5py.File(file, "w") as new:
+        numbers = new.create_dataset("numbers", data=np.arange(300_000), chunks=(10_000,), compression="gzip")
+        new.flush()
+        numbers[5] = -numbers[6]
+        new.create_dataset("sparse", shape=(1_000_000,), dtype="i4")[500_000] = 7
     with fs.open(f"{home}/file.h5", "rb") as file, h5py.File(file) as found:
-        assert found["numbers"][123_456] == 123_456
+        assert (found["numbers"][123_456], found["numbers"][5], found["sparse"][500_000]) == (123_456, -6, 7)
 
 
 def test_numpy(fs: eggsfs.FileSystem, home: str) -> None:
@@ -90,3 +94,56 @@ def test_numpy(fs: eggsfs.FileSystem, home: str) -> None:
         np.save(file, numbers)
     with fs.open(f"{home}/numbers.npy", "rb") as file:
         assert (np.load(file) == numbers).all()
+
+
+def test_numpy_writes_to_files_that_stay_open(spec: Any, home: str) -> None:
+    numbers = np.arange(100_000.0)
+    np.save(spec.open(f"{home}/one.npy", "wb"), numbers)
+    np.savez(spec.open(f"{home}/two.npz", "wb"), a=numbers, b=-numbers)
+    assert (np.load(spec.open(f"{home}/one.npy")) == numbers).all()
+    assert (np.load(spec.open(f"{home}/two.npz"))["b"] == -numbers).all()
+
+
+def test_torch_saves_to_a_file_that_stays_open(spec: Any, home: str) -> None:
+    torch = pytest.importorskip("torch")
+    torch.save({"weights": torch.arange(1000)}, spec.open(f"{home}/model.pt", "wb"))
+    assert torch.load(spec.open(f"{home}/model.pt"))["weights"][999] == 999
+
+
+def test_pandas_appends_and_writes_archives(url: str) -> None:
+    pd = pytest.importorskip("pandas")
+    frame = pd.DataFrame({"price": [1, 2]})
+    for name, encoding in (("plain.csv", "utf-8-sig"), ("packed.csv.gz", "utf-8")):
+        frame.to_csv(f"{url}/{name}", index=False, encoding=encoding)
+        frame.to_csv(f"{url}/{name}", index=False, encoding=encoding, header=False, mode="a")
+        assert pd.read_csv(f"{url}/{name}")["price"].tolist() == [1, 2, 1, 2]
+    for name in ("frame.zip", "frame.tar.gz", "frame.xz"):
+        frame.to_pickle(f"{url}/{name}")
+        assert pd.read_pickle(f"{url}/{name}").equals(frame)
+
+
+def test_pandas_publishes_half_a_file_unless_it_gets_an_open_one(spec: Any, home: str) -> None:
+    """The documentation warns of this."""
+
+    class Unprintable:
+        def __str__(self) -> str:
+            raise RuntimeError
+
+    frame = pytest.importorskip("pandas").DataFrame({"price": [1, Unprintable()]})
+    with pytest.raises(RuntimeError):
+        frame.to_csv(f"eggsfs://{home}/half", index=False)
+    with pytest.raises(RuntimeError), spec.open(f"{home}/none", "w") as file:
+        frame.to_csv(file, index=False)
+    assert spec.cat(f"{home}/*") == {f"{home}/half": b"price\n1\n"}
+
+
+def test_pyarrow_moves_and_deletes(spec: Any, home: str) -> None:
+    arrow = pytest.importorskip("pyarrow.fs")
+    files = arrow.PyFileSystem(arrow.FSSpecHandler(spec))
+    with files.open_output_stream(f"{home}/new/part[0].gz") as file:
+        file.write(b"rows")
+    files.move(f"{home}/new/part[0].gz", f"{home}/new/part[1].gz")
+    files.move(f"{home}/new", f"{home}/done")
+    assert files.open_input_stream(f"{home}/done/part[1].gz").read() == b"rows"
+    files.delete_dir_contents(f"{home}/done")
+    assert spec.find(home) == []

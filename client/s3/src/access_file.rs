@@ -28,10 +28,14 @@ pub struct AccessEntry {
     pub read_only: bool,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct AccessFile {
-    key: Vec<AccessEntry>,
+/// The content of the file.
+#[derive(Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default, rename_all = "kebab-case")]
+pub struct AccessFile {
+    /// The access keys.
+    pub key: Vec<AccessEntry>,
+    /// The buckets of the server's directory whose objects any client may list and read.
+    pub public_buckets: Vec<String>,
 }
 
 /// The access keys cannot be used.
@@ -55,7 +59,7 @@ pub enum AccessFileError {
     },
     /// It is not what docs/use/s3.md describes. The source is left out: it could show a secret.
     #[error(
-        "line {line} of {} does not fit: a [[key]] has an id and a secret, and may have a root and read-only",
+        "line {line} of {} does not fit: a [[key]] has an id and a secret, and may have a root and read-only; public-buckets comes before the keys",
         path.display()
     )]
     Malformed {
@@ -67,7 +71,7 @@ pub enum AccessFileError {
 }
 
 /// Reads the access keys.
-pub fn read(path: &Path) -> Result<Vec<AccessEntry>, AccessFileError> {
+pub fn read(path: &Path) -> Result<AccessFile, AccessFileError> {
     let failed = |source| AccessFileError::Read {
         path: path.to_owned(),
         source,
@@ -90,8 +94,8 @@ pub fn read(path: &Path) -> Result<Vec<AccessEntry>, AccessFileError> {
     })
 }
 
-fn parse(text: &str) -> Result<Vec<AccessEntry>, toml::de::Error> {
-    toml::from_str::<AccessFile>(text).map(|file| file.key)
+fn parse(text: &str) -> Result<AccessFile, toml::de::Error> {
+    toml::from_str(text)
 }
 
 #[cfg(test)]
@@ -114,7 +118,7 @@ mod tests {
 
     #[test]
     fn keys_have_a_place_and_rights() {
-        let keys = parse(TEXT).unwrap();
+        let keys = parse(TEXT).unwrap().key;
         let shown: Vec<_> = keys
             .iter()
             .map(|key| (&*key.id, &*key.root, key.read_only))

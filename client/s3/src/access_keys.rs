@@ -5,28 +5,18 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use eggs_object_store::{ObjectError, ObjectKey};
 use s3s::access::{S3Access, S3AccessContext};
-use s3s::auth::{Credentials, S3Auth, SecretKey};
-use s3s::{S3ErrorCode, S3Result, s3_error};
+use s3s::auth::{S3Auth, SecretKey};
+use s3s::{S3Result, s3_error};
 
-use crate::access_file::AccessEntry;
+use crate::access_file::{AccessEntry, AccessFile};
+use crate::request_rules::{AccessLevel, access_level, refuse_unknown};
 
-/// Operations that only read. All others need a key that may write.
-const READING: [&str; 11] = [
-    "GetBucketLocation",
-    "GetBucketVersioning",
-    "GetObject",
-    "HeadBucket",
-    "HeadObject",
-    "ListBuckets",
-    "ListMultipartUploads",
-    "ListObjectVersions",
-    "ListObjects",
-    "ListObjectsV2",
-    "ListParts",
-];
-
-/// The access keys, by their ids.
-pub struct AccessKeys(BTreeMap<String, AccessKey>);
+/// Who may use the server.
+pub struct AccessKeys {
+    /// The access keys, by their ids.
+    keys: BTreeMap<String, AccessKey>,
+    public_buckets: Vec<String>,
+}
 
 struct AccessKey {
     secret: SecretKey,
@@ -59,9 +49,9 @@ pub enum BadAccessKeys {
 
 impl AccessKeys {
     /// Checks the keys.
-    pub fn new(entries: Vec<AccessEntry>) -> Result<Self, BadAccessKeys> {
+    pub fn new(file: AccessFile) -> Result<Self, BadAccessKeys> {
         let mut keys = BTreeMap::new();
-        for entry in entries {
+        for entry in file.key {
             let AccessEntry { id, secret, .. } = entry;
             if id.is_empty() || secret.expose().is_empty() {
                 return Err(BadAccessKeys::Empty(id));
@@ -82,29 +72,41 @@ impl AccessKeys {
                 return Err(BadAccessKeys::Twice(id));
             }
         }
-        if keys.is_empty() {
-            Err(BadAccessKeys::None)
-        } else {
-            Ok(Self(keys))
+        let public_buckets = file.public_buckets;
+        if keys.is_empty() && public_buckets.is_empty() {
+            return Err(BadAccessKeys::None);
         }
+        Ok(Self {
+            keys,
+            public_buckets,
+        })
     }
 
-    /// Where the buckets of a signed request are; `None` for the directory of the server.
-    pub fn root(&self, credentials: Option<&Credentials>) -> S3Result<Option<&ObjectKey>> {
-        let credentials = credentials.ok_or(S3ErrorCode::AccessDenied)?;
-        Ok(self.get(&credentials.access_key)?.root.as_ref())
+    /// Where the buckets of an access key are; `None` for the directory of the server, which also
+    /// has the public buckets.
+    pub fn root(&self, id: Option<&str>) -> S3Result<Option<&ObjectKey>> {
+        id.map_or(Ok(None), |id| Ok(self.get(id)?.root.as_ref()))
+    }
+
+    /// Returns true if any client may read this bucket of the server's directory.
+    pub fn is_public(&self, bucket: &str) -> bool {
+        self.public_buckets.iter().any(|public| public == bucket)
     }
 
     fn get(&self, id: &str) -> S3Result<&AccessKey> {
-        let key = self.0.get(id);
+        let key = self.keys.get(id);
         key.ok_or_else(|| s3_error!(InvalidAccessKeyId, "there is no such access key"))
     }
 
-    fn check(&self, id: &str, operation: &str) -> S3Result<()> {
-        if self.get(id)?.read_only && !READING.contains(&operation) {
-            Err(s3_error!(AccessDenied, "the access key may only read"))
-        } else {
-            Ok(())
+    fn check(&self, id: Option<&str>, bucket: Option<&str>, level: AccessLevel) -> S3Result<()> {
+        let is_public =
+            level == AccessLevel::Public && bucket.is_some_and(|one| self.is_public(one));
+        match id.map(|id| self.get(id)).transpose()? {
+            None if !is_public => Err(s3_error!(AccessDenied, "the request is not signed")),
+            Some(key) if key.read_only && level == AccessLevel::Write => {
+                Err(s3_error!(AccessDenied, "the access key may only read"))
+            }
+            Some(_) | None => Ok(()),
         }
     }
 }
@@ -122,11 +124,11 @@ impl S3Auth for AccessGate {
 #[async_trait]
 impl S3Access for AccessGate {
     async fn check(&self, context: &mut S3AccessContext<'_>) -> S3Result<()> {
-        let credentials = context.credentials();
-        let credentials =
-            credentials.ok_or_else(|| s3_error!(AccessDenied, "the request is not signed"))?;
-        self.0
-            .check(&credentials.access_key, context.s3_op().name())
+        let id = context.credentials().map(|signed| &*signed.access_key);
+        let (operation, query) = (context.s3_op().name(), context.uri().query());
+        let bucket = context.s3_path().get_bucket_name();
+        self.0.check(id, bucket, access_level(operation, query))?;
+        refuse_unknown(operation, query, context.headers())
     }
 }
 
@@ -144,22 +146,33 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_only_reads_changes_nothing() {
-        let keys = vec![entry("r", "", true), entry("w", "", false)];
-        let keys = AccessKeys::new(keys).unwrap();
-        for operation in ["GetObject", "ListObjectsV2"] {
-            assert!(keys.check("r", operation).is_ok());
-        }
-        for operation in ["PutObject", "CreateBucket", "SomethingNew"] {
-            assert!(keys.check("r", operation).is_err(), "{operation}");
-            assert!(keys.check("w", operation).is_ok(), "{operation}");
-            assert!(keys.check("x", operation).is_err(), "{operation}");
-        }
+    fn a_key_that_only_reads_changes_nothing_and_no_key_reads_only_what_is_public() {
+        let file = AccessFile {
+            key: vec![entry("r", "", true), entry("w", "", false)],
+            public_buckets: vec!["open".to_owned()],
+        };
+        let keys = AccessKeys::new(file).unwrap();
+        let allowed = |id, bucket| {
+            let levels = [AccessLevel::Public, AccessLevel::Read, AccessLevel::Write];
+            levels.map(|level| keys.check(id, Some(bucket), level).is_ok())
+        };
+        assert_eq!(allowed(Some("w"), "data"), [true, true, true]);
+        assert_eq!(allowed(Some("r"), "data"), [true, true, false]);
+        assert_eq!(allowed(Some("x"), "open"), [false, false, false]);
+        assert_eq!(allowed(None, "open"), [true, false, false]);
+        assert_eq!(allowed(None, "data"), [false, false, false]);
     }
 
     #[test]
     fn lists_that_make_no_sense_are_refused() {
-        let refused = |entries| AccessKeys::new(entries).err();
+        let refused = |key| {
+            let public_buckets = Vec::new();
+            AccessKeys::new(AccessFile {
+                key,
+                public_buckets,
+            })
+            .err()
+        };
         assert!(matches!(refused(vec![]), Some(BadAccessKeys::None)));
         let twice = vec![entry("a", "", true), entry("a", "", false)];
         assert!(matches!(refused(twice), Some(BadAccessKeys::Twice(_))));

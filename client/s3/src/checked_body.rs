@@ -3,179 +3,167 @@
 //! `s3s` checks the signature of a body, and that only if the client signs bodies. The sums are up
 //! to us: MD5 in a header, and those that newer clients put after the body, where they know them.
 
+use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64_simd::STANDARD;
-use bytes::Bytes;
+use eggs_object_store::{ChecksumKind, ObjectWriter};
 use futures::TryStreamExt as _;
 use hyper::HeaderMap;
-use s3s::checksum::ChecksumHasher;
-use s3s::crypto::{Checksum as _, Crc32, Crc32c, Crc64Nvme, Md5, Sha1, Sha256};
-use s3s::dto::{Checksum, StreamingBlob};
-use s3s::{S3Result, TrailingHeaders, s3_error};
+use parking_lot::Mutex;
+use s3s::dto::StreamingBlob;
+use s3s::{Body, S3Result, TrailingHeaders, s3_error as answer};
 use tokio::time::timeout;
+
+use crate::checksums::{ContentHasher, ContentSums, KINDS, kind_named, name_of};
+use crate::s3_errors::s3_error;
 
 /// How long a client may pause within a body.
 const IDLE_MAX: Duration = Duration::from_secs(60);
+const CHECKSUM: &str = "x-amz-checksum-";
 
-/// Finds a sum among those that were computed.
-type FindSum = fn(&Checksum) -> Option<&String>;
-
-/// The sums that may come with a body.
-const SUMS: [(&str, FindSum); 5] = [
-    ("x-amz-checksum-crc32", |sums| sums.checksum_crc32.as_ref()),
-    ("x-amz-checksum-crc32c", |sums| {
-        sums.checksum_crc32c.as_ref()
-    }),
-    ("x-amz-checksum-crc64nvme", |sums| {
-        sums.checksum_crc64nvme.as_ref()
-    }),
-    ("x-amz-checksum-sha1", |sums| sums.checksum_sha1.as_ref()),
-    ("x-amz-checksum-sha256", |sums| {
-        sums.checksum_sha256.as_ref()
-    }),
-];
-
-/// A body being read.
-pub struct CheckedBody {
-    body: Option<StreamingBlob>,
-    /// The sums as they came before the body.
-    headers: HeaderMap,
-    trailers: Option<TrailingHeaders>,
-    sums: ChecksumHasher,
-    md5: Option<Md5>,
-    /// The sums that were right, after the end. Clients expect them in the answer.
-    pub verified: Checksum,
+/// The sums that a request has, or announces for after its body.
+pub struct ExpectedSums<'a> {
+    headers: &'a HeaderMap,
+    md5: Option<[u8; 16]>,
+    kinds: Vec<ChecksumKind>,
 }
 
-impl CheckedBody {
-    /// Reads the body of a request with these headers.
-    pub fn new(
-        body: Option<StreamingBlob>,
-        headers: HeaderMap,
-        trailers: Option<TrailingHeaders>,
-    ) -> Self {
-        let text = |name| headers.get(name).and_then(|value| value.to_str().ok());
-        let later = text("x-amz-trailer")
-            .unwrap_or_default()
-            .to_ascii_lowercase();
-        let later: Vec<&str> = later.split(',').map(str::trim).collect();
-        let comes = |name| headers.contains_key(name) || later.contains(&name);
-        let sums = ChecksumHasher {
-            crc32: comes("x-amz-checksum-crc32").then(Crc32::new),
-            crc32c: comes("x-amz-checksum-crc32c").then(Crc32c::new),
-            crc64nvme: comes("x-amz-checksum-crc64nvme").then(Crc64Nvme::new),
-            sha1: comes("x-amz-checksum-sha1").then(Sha1::new),
-            sha256: comes("x-amz-checksum-sha256").then(Sha256::new),
-        };
-        let md5 = comes("content-md5").then(Md5::new);
-        Self {
-            body,
-            headers,
-            trailers,
-            sums,
-            md5,
-            verified: Checksum::default(),
+fn header_of(kind: ChecksumKind) -> String {
+    format!("{CHECKSUM}{}", name_of(kind).to_ascii_lowercase())
+}
+
+impl<'a> ExpectedSums<'a> {
+    /// Reads `Content-MD5`, `x-amz-checksum-*` and `x-amz-trailer`.
+    pub fn of(headers: &'a HeaderMap) -> S3Result<Self> {
+        let md5 = headers.get("content-md5").map(|sent| {
+            let md5 = STANDARD.decode_to_vec(sent.as_bytes()).ok();
+            let md5 = md5.and_then(|md5| md5.try_into().ok());
+            md5.ok_or_else(|| answer!(InvalidDigest, "Content-MD5 is not 16 bytes in base64"))
+        });
+        let mut kinds = KINDS.to_vec();
+        kinds.retain(|kind| headers.contains_key(header_of(*kind)));
+        let later = headers.get("x-amz-trailer");
+        let later = later.map(|names| String::from_utf8_lossy(names.as_bytes()).to_lowercase());
+        for name in later.iter().flat_map(|names| names.split(',')) {
+            kinds.push(kind_named(name.trim().trim_start_matches(CHECKSUM))?);
         }
+        Ok(Self {
+            headers,
+            md5: md5.transpose()?,
+            kinds,
+        })
     }
 
-    /// The next bytes; `None` at the end, if all sums are right. An object may only be finished
-    /// then.
-    pub async fn next(&mut self) -> S3Result<Option<Bytes>> {
-        let bytes = match &mut self.body {
-            None => None,
-            Some(body) => match timeout(IDLE_MAX, body.try_next()).await {
-                Ok(Ok(bytes)) => bytes,
+    /// The kind of checksum that the client sends.
+    pub fn kind(&self) -> Option<ChecksumKind> {
+        self.kinds.first().copied()
+    }
+
+    /// Streams a body into a writer, and returns its sums if they are the expected ones. These
+    /// include a checksum of the kind `also`.
+    pub async fn receive(
+        &self,
+        (mut body, trailers): (Option<StreamingBlob>, Option<&TrailingHeaders>),
+        also: Option<ChecksumKind>,
+        writer: &mut ObjectWriter,
+    ) -> S3Result<ContentSums> {
+        let mut hasher = ContentHasher::new(&[self.kinds.as_slice(), also.as_slice()].concat());
+        while let Some(body) = &mut body {
+            let bytes = match timeout(IDLE_MAX, body.try_next()).await {
+                Ok(Ok(Some(bytes))) => bytes,
+                Ok(Ok(None)) => break,
                 Ok(Err(error)) => {
                     tracing::debug!(%error, "a body broke off");
-                    return Err(s3_error!(
+                    return Err(answer!(
                         IncompleteBody,
                         "the body broke off or its signature is wrong"
                     ));
                 }
-                Err(_) => return Err(s3_error!(RequestTimeout, "the client paused for a minute")),
-            },
-        };
-        match bytes {
-            Some(bytes) => {
-                self.sums.update(&bytes);
-                if let Some(md5) = &mut self.md5 {
-                    md5.update(&bytes);
-                }
-                Ok(Some(bytes))
+                Err(_) => return Err(answer!(RequestTimeout, "the client paused for a minute")),
+            };
+            hasher.update(&bytes);
+            writer.write(&bytes).await.map_err(s3_error)?;
+        }
+        let sums = hasher.finish();
+        self.check(&sums, trailers)?;
+        Ok(sums)
+    }
+
+    fn check(&self, sums: &ContentSums, trailers: Option<&TrailingHeaders>) -> S3Result<()> {
+        if self.md5.is_some_and(|sent| sent != sums.md5) {
+            return Err(answer!(BadDigest, "Content-MD5 is not that of the body"));
+        }
+        for kind in &self.kinds {
+            let name = header_of(*kind);
+            let matches = |all: &HeaderMap| all.get(&name).map(|sent| sent == sums.text(*kind));
+            let after = trailers.and_then(|trailers| trailers.read(matches).flatten());
+            if matches(self.headers).or(after) != Some(true) {
+                return Err(answer!(BadDigest, "{name} is not that of the body"));
             }
-            None => self.check().map(|()| None),
         }
+        Ok(())
+    }
+}
+
+/// The sums of an XML document, which s3s reads before an operation sees the request.
+#[derive(Clone)]
+pub struct DocumentSums(Arc<Mutex<Option<ContentHasher>>>);
+
+impl DocumentSums {
+    /// Returns a body that has the same bytes, and hashes them on their way.
+    pub fn of(body: Body) -> (Self, Body) {
+        let hasher = Arc::new(Mutex::new(Some(ContentHasher::new(&KINDS))));
+        let copy = Self(hasher.clone());
+        let body = body.map_err(io::Error::other).inspect_ok(move |bytes| {
+            if let Some(hasher) = hasher.lock().as_mut() {
+                hasher.update(bytes);
+            }
+        });
+        (copy, StreamingBlob::wrap(body).into())
     }
 
-    fn check(&mut self) -> S3Result<()> {
-        let sums = std::mem::take(&mut self.sums).finalize();
-        let md5 = self
-            .md5
-            .take()
-            .map(|md5| STANDARD.encode_to_string(md5.finalize()));
-        for (name, computed) in SUMS {
-            self.compare(name, computed(&sums))?;
-        }
-        self.verified = sums;
-        self.compare("content-md5", md5.as_ref())
-    }
-
-    fn compare(&self, name: &str, computed: Option<&String>) -> S3Result<()> {
-        let Some(computed) = computed else {
-            return Ok(());
-        };
-        let matches = |headers: &HeaderMap| {
-            headers
-                .get(name)
-                .map(|sent| sent.as_bytes() == computed.as_bytes())
-        };
-        let after = self
-            .trailers
-            .as_ref()
-            .and_then(|trailers| trailers.read(matches).flatten());
-        match matches(&self.headers).or(after) {
-            Some(true) => Ok(()),
-            Some(false) | None => Err(s3_error!(BadDigest, "{name} is not that of the body")),
-        }
+    /// Refuses a document that has changed on its way.
+    pub fn check(&self, headers: &HeaderMap) -> S3Result<()> {
+        let hasher = self.0.lock().take();
+        hasher.map_or(Ok(()), |hasher| {
+            ExpectedSums::of(headers)?.check(&hasher.finish(), None)
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use futures::stream;
-
     use super::*;
 
-    async fn read(headers: &[(&'static str, &str)]) -> S3Result<Vec<u8>> {
-        let pieces = ["hel", "lo"].map(|piece| Ok::<_, std::io::Error>(Bytes::from(piece)));
-        let headers = headers.iter().map(|(name, value)| {
-            let name = hyper::header::HeaderName::from_static(name);
-            (name, value.parse().unwrap())
-        });
-        let body = StreamingBlob::wrap(stream::iter(pieces));
-        let mut body = CheckedBody::new(Some(body), headers.collect(), None);
-        let mut whole = Vec::new();
-        while let Some(bytes) = body.next().await? {
-            whole.extend_from_slice(&bytes);
-        }
-        Ok(whole)
+    async fn check(headers: &[(&'static str, &str)]) -> Result<(), String> {
+        let headers = headers.iter();
+        let headers = headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
+        let (copy, body) = DocumentSums::of("hello".to_owned().into());
+        assert_eq!(body.try_collect::<Vec<_>>().await.unwrap(), ["hello"]);
+        let checked = copy.check(&headers.collect());
+        checked.map_err(|error| error.code().as_str().to_owned())
     }
 
     #[tokio::test]
-    async fn a_body_ends_well_only_if_its_sums_are_right() {
+    async fn a_body_is_accepted_only_if_its_sums_are_right() {
         let right = [
             ("content-md5", "XUFAKrxLKna5cZ2REBfFkg=="),
             ("x-amz-checksum-crc32", "NhCmhg=="),
             ("x-amz-checksum-sha1", "qvTGHdzF6KLavt4PO0gs2a6pQ00="),
         ];
-        assert_eq!(read(&right).await.unwrap(), b"hello");
-        assert_eq!(read(&[]).await.unwrap(), b"hello");
-        for (name, _) in right {
-            let wrong = read(&[(name, "AAAAAA==")]).await.unwrap_err();
-            assert_eq!(wrong.code().as_str(), "BadDigest", "{name}");
+        assert_eq!(check(&right).await, Ok(()));
+        assert_eq!(check(&[]).await, Ok(()));
+        let wrong = [
+            ("content-md5", "AAAAAAAAAAAAAAAAAAAAAA==", "BadDigest"),
+            ("content-md5", "AAAAAA==", "InvalidDigest"),
+            ("x-amz-checksum-crc32", "AAAAAA==", "BadDigest"),
+            ("x-amz-trailer", "x-amz-checksum-crc32", "BadDigest"),
+            ("x-amz-trailer", "x-amz-checksum-sha512", "NotImplemented"),
+        ];
+        for (name, value, code) in wrong {
+            assert_eq!(check(&[(name, value)]).await, Err(code.into()), "{name}");
         }
-        let missing = read(&[("x-amz-trailer", "x-amz-checksum-crc32")]).await;
-        assert!(missing.is_err(), "it was announced and did not come");
     }
 }

@@ -1,14 +1,19 @@
-//! Conditions of requests: `If-Match` and its relatives.
+//! Conditions of requests: `If-Match` and its relatives, in the order of RFC 9110, section 13.2.2.
 
-use chrono::{DateTime, Utc};
-use eggs_object_store::{FoundObject, PutCondition};
-use object_store::path::Path;
-use object_store::{Error, GetOptions, ObjectMeta};
+use eggs_object_store::{
+    FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectWriter, PutCondition,
+};
+use hyper::header::{ETAG, LAST_MODIFIED};
 use s3s::dto::{ETagCondition, Timestamp};
-use s3s::{S3Result, s3_error};
+use s3s::{S3Error, S3Result, s3_error as answer};
+
+use crate::s3_errors::{ErrorDetails as _, s3_error};
+use crate::translate::{e_tag, http_date, last_modified, size};
+
+/// How often a condition is checked again because another client has changed the key meanwhile.
+pub const RACES_MAX: u32 = 16;
 
 /// What has to be so for an object to be read.
-#[derive(Default)]
 pub struct ReadConditions {
     /// `If-Match`
     pub matches: Option<ETagCondition>,
@@ -21,67 +26,157 @@ pub struct ReadConditions {
 }
 
 impl ReadConditions {
-    /// Refuses with 412 or 304, as RFC 9110 says.
-    pub fn check(self, object: &FoundObject) -> S3Result<()> {
-        let conditions = GetOptions {
-            if_match: self.matches.as_ref().map(e_tag),
-            if_none_match: self.differs.as_ref().map(e_tag),
-            if_modified_since: self.modified_since.and_then(time),
-            if_unmodified_since: self.unmodified_since.and_then(time),
-            ..GetOptions::default()
-        };
-        let meta = ObjectMeta {
-            location: Path::default(),
-            last_modified: modified(object),
-            size: object.version.size,
-            e_tag: Some(object.version.e_tag()),
-            version: None,
-        };
-        conditions
-            .check_preconditions(&meta)
-            .map_err(|error| match error {
-                Error::NotModified { .. } => s3_error!(NotModified),
-                _other => s3_error!(PreconditionFailed, "the object is another version"),
-            })
+    /// Refuses with 412 or 304.
+    pub fn check(&self, object: &FoundObject) -> S3Result<()> {
+        if let Some(condition) = self.failed(object) {
+            return Err(failed(condition));
+        }
+        if self.not_modified(object).is_none() {
+            return Ok(());
+        }
+        Err(answer!(NotModified)
+            .with_header(ETAG, &format!("\"{}\"", e_tag(object).value()))
+            .with_header(LAST_MODIFIED, &http_date(&last_modified(object))))
+    }
+
+    /// The source of a copy fails each of the conditions with 412.
+    pub fn check_source(&self, object: &FoundObject) -> S3Result<()> {
+        match self.failed(object).or_else(|| self.not_modified(object)) {
+            Some(condition) => Err(failed(&format!("x-amz-copy-source-{condition}"))),
+            None => Ok(()),
+        }
+    }
+
+    fn failed(&self, object: &FoundObject) -> Option<&'static str> {
+        match (&self.matches, &self.unmodified_since) {
+            (Some(tags), _) => (!matches(tags, object)).then_some("If-Match"),
+            (None, Some(time)) => {
+                (seconds(&last_modified(object)) > seconds(time)).then_some("If-Unmodified-Since")
+            }
+            (None, None) => None,
+        }
+    }
+
+    fn not_modified(&self, object: &FoundObject) -> Option<&'static str> {
+        match (&self.differs, &self.modified_since) {
+            (Some(tags), _) => matches(tags, object).then_some("If-None-Match"),
+            (None, Some(time)) => {
+                (seconds(&last_modified(object)) <= seconds(time)).then_some("If-Modified-Since")
+            }
+            (None, None) => None,
+        }
+    }
+}
+
+/// What has to be so for an object to be written.
+pub struct WriteConditions {
+    /// `If-Match`
+    pub matches: Option<ETagCondition>,
+    /// `If-None-Match`
+    pub differs: Option<ETagCondition>,
+}
+
+impl WriteConditions {
+    /// Makes an object visible if the conditions hold at that moment.
+    pub async fn finish(
+        &self,
+        tree: &ObjectTree,
+        key: &ObjectKey,
+        writer: &mut ObjectWriter,
+    ) -> S3Result<FoundObject> {
+        for _ in 0..RACES_MAX {
+            let condition = match (&self.matches, &self.differs) {
+                (None, None) => PutCondition::Always,
+                (_, _) => self.check(described(tree, key).await?.as_ref())?,
+            };
+            match writer.finish(condition).await {
+                Err(ObjectError::Exists { .. } | ObjectError::Changed { .. }) => {}
+                finished => return finished.map_err(s3_error),
+            }
+        }
+        Err(conflict())
+    }
+
+    /// Returns the state of the key that the conditions were checked against.
+    fn check(&self, current: Option<&FoundObject>) -> S3Result<PutCondition> {
+        match (current, &self.matches, &self.differs) {
+            (None, None, _) => Ok(PutCondition::Absent),
+            (None, Some(_), _) => Err(answer!(NoSuchKey, "If-Match needs an object")),
+            (Some(object), Some(tags), _) if !matches(tags, object) => Err(failed("If-Match")),
+            (Some(object), _, Some(tags)) if matches(tags, object) => Err(failed("If-None-Match")),
+            (Some(object), _, _) => Ok(PutCondition::Is(object.version)),
+        }
+    }
+}
+
+/// What has to be so for an object to be deleted.
+#[derive(Default, PartialEq)]
+pub struct DeleteConditions {
+    /// `If-Match`
+    pub matches: Option<ETagCondition>,
+    /// `x-amz-if-match-last-modified-time`
+    pub modified: Option<Timestamp>,
+    /// `x-amz-if-match-size`, in bytes.
+    pub size: Option<i64>,
+}
+
+impl DeleteConditions {
+    /// Refuses with 412.
+    pub fn check(&self, object: &FoundObject) -> S3Result<()> {
+        let modified = seconds(&last_modified(object));
+        if (self.matches.as_ref()).is_some_and(|tags| !matches(tags, object)) {
+            Err(failed("If-Match"))
+        } else if (self.modified.as_ref()).is_some_and(|time| seconds(time) != modified) {
+            Err(failed("x-amz-if-match-last-modified-time"))
+        } else if self
+            .size
+            .is_some_and(|bytes| bytes != size(object.version.size))
+        {
+            Err(failed("x-amz-if-match-size"))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// The object that has a key now, with its record.
+pub async fn described(tree: &ObjectTree, key: &ObjectKey) -> S3Result<Option<FoundObject>> {
+    let Some(mut object) = tree.current(key).await.map_err(s3_error)? else {
+        return Ok(None);
+    };
+    tree.describe(&mut object).await.map_err(s3_error)?;
+    Ok(Some(object))
+}
+
+/// The answer to a condition that does not hold. s3fs needs its name.
+pub fn failed(condition: &str) -> S3Error {
+    answer!(
+        PreconditionFailed,
+        "the condition {condition} does not hold"
+    )
+    .with_field("Condition", condition)
+}
+
+/// The answer after [`RACES_MAX`] lost races.
+pub fn conflict() -> S3Error {
+    answer!(
+        ConditionalRequestConflict,
+        "other clients keep changing the key or are writing it; try again"
+    )
+}
+
+fn matches(condition: &ETagCondition, object: &FoundObject) -> bool {
+    match condition {
+        ETagCondition::Any => true,
+        // s3s takes a list of tags for one tag with quotes and commas in it.
+        ETagCondition::ETag(tags) => {
+            let own = e_tag(object);
+            tags.value().split('"').any(|tag| tag == own.value())
+        }
     }
 }
 
 /// HTTP knows seconds only, so a client repeats a time without its fraction.
-pub fn modified(object: &FoundObject) -> DateTime<Utc> {
-    let seconds = object.modified.0.div_euclid(1_000_000_000);
-    DateTime::from_timestamp(seconds, 0).unwrap_or_default()
-}
-
-/// What has to be so for an object to be written.
-pub fn put_condition(
-    matches: Option<ETagCondition>,
-    differs: Option<ETagCondition>,
-) -> S3Result<PutCondition> {
-    match (matches, differs) {
-        (None, None) => Ok(PutCondition::Always),
-        (None, Some(ETagCondition::Any)) => Ok(PutCondition::Absent),
-        (Some(ETagCondition::ETag(seen)), None) => match seen.value().parse() {
-            Ok(version) => Ok(PutCondition::Is(version)),
-            Err(_) => Err(s3_error!(
-                PreconditionFailed,
-                "the ETag is not one of this server"
-            )),
-        },
-        (_, _) => Err(s3_error!(
-            NotImplemented,
-            "an object is written with If-None-Match: *, or with If-Match and an ETag"
-        )),
-    }
-}
-
-fn e_tag(condition: &ETagCondition) -> String {
-    match condition {
-        ETagCondition::Any => "*".to_owned(),
-        ETagCondition::ETag(e_tag) => format!("\"{}\"", e_tag.value()),
-    }
-}
-
-fn time(timestamp: Timestamp) -> Option<DateTime<Utc>> {
-    let time = time::OffsetDateTime::from(timestamp);
-    DateTime::from_timestamp(time.unix_timestamp(), 0)
+pub fn seconds(time: &Timestamp) -> i64 {
+    time::OffsetDateTime::from(time.clone()).unix_timestamp()
 }

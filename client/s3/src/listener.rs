@@ -8,14 +8,13 @@ use anyhow::Context;
 use eggs_rpc::HttpsAcceptor;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
-use s3s::service::S3Service;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::traced_service::TracedService;
+use crate::http_service::HttpService;
 
 /// How long a client may take to send the headers of a request, and how long a connection may be
 /// idle.
@@ -52,7 +51,7 @@ impl HttpListener {
     /// Serves until asked to stop, and then what is under way.
     pub async fn run(
         self,
-        service: S3Service,
+        service: HttpService,
         tls: Option<Arc<HttpsAcceptor>>,
         stop: CancellationToken,
     ) {
@@ -102,12 +101,12 @@ impl HttpListener {
 
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-    service: S3Service,
+    service: HttpService,
     watcher: Watcher,
 ) -> anyhow::Result<()> {
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(HEADERS_MAX);
-    let connection = http.serve_connection(TokioIo::new(stream), TracedService(service));
+    let connection = http.serve_connection(TokioIo::new(stream), service);
     Ok(watcher.watch(connection).await?)
 }

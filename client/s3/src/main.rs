@@ -8,13 +8,16 @@ mod access_file;
 mod access_keys;
 mod arguments;
 mod checked_body;
+mod checksums;
 mod conditions;
+mod cors;
 mod expiry;
+mod http_service;
 mod listener;
 mod object_service;
 mod operations;
+mod request_rules;
 mod s3_errors;
-mod traced_service;
 mod translate;
 mod unsupported;
 
@@ -33,6 +36,7 @@ use s3s::service::S3ServiceBuilder;
 
 use access_keys::{AccessGate, AccessKeys};
 use arguments::Arguments;
+use http_service::HttpService;
 use listener::HttpListener;
 use object_service::ObjectService;
 
@@ -103,7 +107,8 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
     tokio::spawn(expiry::expire_uploads(tree.clone(), days));
 
     let keys = Arc::new(keys);
-    let mut service = S3ServiceBuilder::new(ObjectService::new(tree, keys.clone()));
+    let objects = ObjectService::new(tree, keys.clone());
+    let mut service = S3ServiceBuilder::new(objects.clone());
     service.set_auth(AccessGate(keys.clone()));
     service.set_access(AccessGate(keys));
     let mut config = S3Config::default();
@@ -114,6 +119,7 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
     service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
     health.set_ready();
     tracing::info!(address = %listener.address(), root = arguments.root, "serving S3");
-    listener.run(service.build(), tls, stop).await;
+    let s3 = service.build();
+    listener.run(HttpService { s3, objects }, tls, stop).await;
     Ok(())
 }

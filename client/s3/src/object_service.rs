@@ -4,29 +4,33 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use eggs_object_store::{ObjectKey, ObjectTree};
-use s3s::auth::Credentials;
-use s3s::dto::{
-    AbortMultipartUploadInput, AbortMultipartUploadOutput, CompleteMultipartUploadInput,
-    CompleteMultipartUploadOutput, CopyObjectInput, CopyObjectOutput, CreateBucketInput,
-    CreateBucketOutput, CreateMultipartUploadInput, CreateMultipartUploadOutput, DeleteBucketInput,
-    DeleteBucketOutput, DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput,
-    DeleteObjectsOutput, GetBucketLocationInput, GetBucketLocationOutput, GetBucketVersioningInput,
-    GetBucketVersioningOutput, GetObjectInput, GetObjectOutput, HeadBucketInput, HeadBucketOutput,
-    HeadObjectInput, HeadObjectOutput, ListBucketsInput, ListBucketsOutput,
-    ListMultipartUploadsInput, ListMultipartUploadsOutput, ListObjectVersionsInput,
-    ListObjectVersionsOutput, ListObjectsInput, ListObjectsOutput, ListObjectsV2Input,
-    ListObjectsV2Output, ListPartsInput, ListPartsOutput, PutObjectInput, PutObjectOutput,
-    UploadPartCopyInput, UploadPartCopyOutput, UploadPartInput, UploadPartOutput,
-};
-use s3s::{S3, S3Request, S3Response, S3Result};
+use hyper::HeaderMap;
+use parking_lot::Mutex;
+use s3s::dto::{self, Owner};
+use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, s3_error as answer};
 
 use crate::access_keys::AccessKeys;
+use crate::checked_body::DocumentSums;
 use crate::s3_errors::{bucket_error, s3_error};
 
 /// Serves the directories of a tree as buckets.
+#[derive(Clone)]
 pub struct ObjectService {
     tree: ObjectTree,
     keys: Arc<AccessKeys>,
+}
+
+/// One request, without the fields of its operation.
+pub struct S3Call {
+    service: ObjectService,
+    /// The access key; `None` for a request to a public bucket.
+    key_id: Option<String>,
+    /// The headers.
+    pub headers: HeaderMap,
+    /// The headers that follow the body.
+    pub trailers: Option<TrailingHeaders>,
+    /// Headers of the answer that its type in s3s lacks.
+    pub added: Mutex<HeaderMap>,
 }
 
 impl ObjectService {
@@ -35,26 +39,73 @@ impl ObjectService {
         Self { tree, keys }
     }
 
-    /// The directory that has the buckets of a key.
-    pub async fn buckets(&self, credentials: Option<&Credentials>) -> S3Result<ObjectTree> {
-        match self.keys.root(credentials)? {
-            None => Ok(self.tree.clone()),
-            Some(root) => self.tree.subtree(root).await.map_err(bucket_error),
-        }
-    }
-
-    /// A bucket. There is no way from a key to another tree than this one.
-    pub async fn bucket(
-        &self,
-        credentials: Option<&Credentials>,
-        name: &str,
-    ) -> S3Result<ObjectTree> {
-        let name = match self.keys.root(credentials)? {
+    /// A bucket as an access key sees it. There is no way from a key to another tree than its own.
+    pub async fn bucket(&self, key_id: Option<&str>, name: &str) -> S3Result<ObjectTree> {
+        let name = match self.keys.root(key_id)? {
             None => ObjectKey::new(name),
             Some(root) => ObjectKey::new(&format!("{root}/{name}")),
         };
         let name = name.map_err(bucket_error)?;
         self.tree.subtree(&name).await.map_err(bucket_error)
+    }
+
+    /// Separates the fields of the operation from the rest of a request.
+    fn begin<T>(&self, request: S3Request<T>) -> S3Result<(S3Call, T)> {
+        if let Some(document) = request.extensions.get::<DocumentSums>() {
+            document.check(&request.headers)?;
+        }
+        let call = S3Call {
+            service: self.clone(),
+            key_id: request.credentials.map(|signed| signed.access_key),
+            headers: request.headers,
+            trailers: request.trailing_headers,
+            added: Mutex::default(),
+        };
+        Ok((call, request.input))
+    }
+}
+
+impl S3Call {
+    /// The directory that has the buckets of the caller.
+    pub async fn buckets(&self) -> S3Result<ObjectTree> {
+        let tree = &self.service.tree;
+        match self.service.keys.root(self.key_id.as_deref())? {
+            None => Ok(tree.clone()),
+            Some(root) => tree.subtree(root).await.map_err(bucket_error),
+        }
+    }
+
+    /// A bucket of the caller. Refuses a caller that expects another owner.
+    pub async fn bucket(&self, name: &str, expected_owner: Option<String>) -> S3Result<ObjectTree> {
+        self.check_owner(expected_owner)?;
+        self.service.bucket(self.key_id.as_deref(), name).await
+    }
+
+    /// An access key owns all buckets that it sees.
+    pub fn check_owner(&self, expected: Option<String>) -> S3Result<()> {
+        if expected.is_none() || expected == self.key_id {
+            return Ok(());
+        }
+        Err(answer!(
+            AccessDenied,
+            "the owner of a bucket is the id of the access key"
+        ))
+    }
+
+    /// The owner of all that the caller sees.
+    pub fn owner(&self) -> Option<Owner> {
+        self.key_id.as_ref().map(|id| Owner {
+            id: Some(id.clone()),
+            display_name: Some(id.clone()),
+        })
+    }
+
+    /// Returns true if a bucket of the caller can be read without a key.
+    pub fn is_public(&self, bucket: &str) -> bool {
+        let keys = &self.service.keys;
+        keys.root(self.key_id.as_deref())
+            .is_ok_and(|root| root.is_none())
+            && keys.is_public(bucket)
     }
 }
 
@@ -63,14 +114,20 @@ pub fn object_key(text: &str) -> S3Result<ObjectKey> {
     ObjectKey::new(text).map_err(s3_error)
 }
 
-/// Each operation is a method of its own, with a name of its own, in `operations`.
+/// Each operation is a method of [`S3Call`] with the same name, in `operations`. It takes its input
+/// apart without `..`, so that the compiler asks about each field. `request_rules` lists it, too.
 macro_rules! serve {
-    ($($name:ident: $input:ty => $output:ty, $method:ident;)*) => {
+    ($($name:ident: $input:ident => $output:ident;)*) => {
         #[async_trait]
         impl S3 for ObjectService {
             $(
-                async fn $name(&self, request: S3Request<$input>) -> S3Result<S3Response<$output>> {
-                    self.$method(request).await.map(S3Response::new)
+                async fn $name(
+                    &self,
+                    request: S3Request<dto::$input>,
+                ) -> S3Result<S3Response<dto::$output>> {
+                    let (call, input) = self.begin(request)?;
+                    let output = call.$name(input).await?;
+                    Ok(S3Response::with_headers(output, call.added.into_inner()))
                 }
             )*
         }
@@ -78,26 +135,41 @@ macro_rules! serve {
 }
 
 serve! {
-    list_buckets: ListBucketsInput => ListBucketsOutput, all_buckets;
-    create_bucket: CreateBucketInput => CreateBucketOutput, make_bucket;
-    delete_bucket: DeleteBucketInput => DeleteBucketOutput, remove_bucket;
-    head_bucket: HeadBucketInput => HeadBucketOutput, check_bucket;
-    get_bucket_location: GetBucketLocationInput => GetBucketLocationOutput, locate_bucket;
-    get_bucket_versioning: GetBucketVersioningInput => GetBucketVersioningOutput, bucket_versioning;
-    list_objects: ListObjectsInput => ListObjectsOutput, list_first;
-    list_objects_v2: ListObjectsV2Input => ListObjectsV2Output, list_second;
-    list_object_versions: ListObjectVersionsInput => ListObjectVersionsOutput, list_versions;
-    list_multipart_uploads: ListMultipartUploadsInput => ListMultipartUploadsOutput, list_uploads;
-    get_object: GetObjectInput => GetObjectOutput, read_object;
-    head_object: HeadObjectInput => HeadObjectOutput, describe_object;
-    put_object: PutObjectInput => PutObjectOutput, write_object;
-    copy_object: CopyObjectInput => CopyObjectOutput, duplicate_object;
-    delete_object: DeleteObjectInput => DeleteObjectOutput, remove_object;
-    delete_objects: DeleteObjectsInput => DeleteObjectsOutput, remove_objects;
-    create_multipart_upload: CreateMultipartUploadInput => CreateMultipartUploadOutput, begin_upload;
-    upload_part: UploadPartInput => UploadPartOutput, write_part;
-    upload_part_copy: UploadPartCopyInput => UploadPartCopyOutput, copy_part;
-    list_parts: ListPartsInput => ListPartsOutput, uploaded_parts;
-    complete_multipart_upload: CompleteMultipartUploadInput => CompleteMultipartUploadOutput, complete_upload;
-    abort_multipart_upload: AbortMultipartUploadInput => AbortMultipartUploadOutput, abort_upload;
+    abort_multipart_upload: AbortMultipartUploadInput => AbortMultipartUploadOutput;
+    complete_multipart_upload: CompleteMultipartUploadInput => CompleteMultipartUploadOutput;
+    copy_object: CopyObjectInput => CopyObjectOutput;
+    create_bucket: CreateBucketInput => CreateBucketOutput;
+    create_multipart_upload: CreateMultipartUploadInput => CreateMultipartUploadOutput;
+    delete_bucket: DeleteBucketInput => DeleteBucketOutput;
+    delete_bucket_cors: DeleteBucketCorsInput => DeleteBucketCorsOutput;
+    delete_bucket_tagging: DeleteBucketTaggingInput => DeleteBucketTaggingOutput;
+    delete_object: DeleteObjectInput => DeleteObjectOutput;
+    delete_object_tagging: DeleteObjectTaggingInput => DeleteObjectTaggingOutput;
+    delete_objects: DeleteObjectsInput => DeleteObjectsOutput;
+    get_bucket_acl: GetBucketAclInput => GetBucketAclOutput;
+    get_bucket_cors: GetBucketCorsInput => GetBucketCorsOutput;
+    get_bucket_location: GetBucketLocationInput => GetBucketLocationOutput;
+    get_bucket_tagging: GetBucketTaggingInput => GetBucketTaggingOutput;
+    get_bucket_versioning: GetBucketVersioningInput => GetBucketVersioningOutput;
+    get_object: GetObjectInput => GetObjectOutput;
+    get_object_acl: GetObjectAclInput => GetObjectAclOutput;
+    get_object_attributes: GetObjectAttributesInput => GetObjectAttributesOutput;
+    get_object_tagging: GetObjectTaggingInput => GetObjectTaggingOutput;
+    head_bucket: HeadBucketInput => HeadBucketOutput;
+    head_object: HeadObjectInput => HeadObjectOutput;
+    list_buckets: ListBucketsInput => ListBucketsOutput;
+    list_multipart_uploads: ListMultipartUploadsInput => ListMultipartUploadsOutput;
+    list_object_versions: ListObjectVersionsInput => ListObjectVersionsOutput;
+    list_objects: ListObjectsInput => ListObjectsOutput;
+    list_objects_v2: ListObjectsV2Input => ListObjectsV2Output;
+    list_parts: ListPartsInput => ListPartsOutput;
+    put_bucket_acl: PutBucketAclInput => PutBucketAclOutput;
+    put_bucket_cors: PutBucketCorsInput => PutBucketCorsOutput;
+    put_bucket_tagging: PutBucketTaggingInput => PutBucketTaggingOutput;
+    put_bucket_versioning: PutBucketVersioningInput => PutBucketVersioningOutput;
+    put_object: PutObjectInput => PutObjectOutput;
+    put_object_acl: PutObjectAclInput => PutObjectAclOutput;
+    put_object_tagging: PutObjectTaggingInput => PutObjectTaggingOutput;
+    upload_part: UploadPartInput => UploadPartOutput;
+    upload_part_copy: UploadPartCopyInput => UploadPartCopyOutput;
 }

@@ -4,13 +4,42 @@ use eggs_client::ClientError;
 use eggs_object_store::ObjectError;
 use eggs_proto::errno;
 use hyper::StatusCode;
+use hyper::header::{HeaderName, HeaderValue};
 use s3s::{S3Error, S3ErrorCode};
+
+/// The errors of s3s have no room for further fields. So each field travels in this header, as XML,
+/// until `http_service` moves it into the document.
+pub const ERROR_FIELD: HeaderName = HeaderName::from_static("x-eggs-error-field");
+
+/// Adds what clients look for in some errors.
+pub trait ErrorDetails: Sized {
+    /// Adds a header to the answer.
+    fn with_header(self, name: HeaderName, value: &str) -> Self;
+
+    /// Adds a field to the document. The value must need no escaping.
+    fn with_field(self, name: &str, value: &str) -> Self {
+        self.with_header(ERROR_FIELD, &format!("<{name}>{value}</{name}>"))
+    }
+}
+
+impl ErrorDetails for S3Error {
+    fn with_header(mut self, name: HeaderName, value: &str) -> Self {
+        let mut headers = self.headers().cloned().unwrap_or_default();
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.append(name, value);
+        }
+        self.set_headers(headers);
+        self
+    }
+}
 
 /// What a client is told. What is no answer to the client's doing is logged here.
 pub fn s3_error(error: ObjectError) -> S3Error {
     let code = match &error {
         ObjectError::NotFound { .. } => S3ErrorCode::NoSuchKey,
         ObjectError::Exists { .. } | ObjectError::Changed { .. } => S3ErrorCode::PreconditionFailed,
+        ObjectError::Contended { .. } => S3ErrorCode::SlowDown,
+        ObjectError::NoTree { .. } => S3ErrorCode::NoSuchBucket,
         ObjectError::InTheWay { .. } => S3ErrorCode::InvalidRequest,
         ObjectError::BadKey { .. } | ObjectError::BadAttribute { .. } => {
             S3ErrorCode::InvalidArgument
@@ -61,6 +90,8 @@ pub fn bucket_error(error: ObjectError) -> S3Error {
         ObjectError::InTheWay { .. } => S3ErrorCode::BucketNotEmpty,
         ObjectError::BadKey { .. } => S3ErrorCode::InvalidBucketName,
         ObjectError::Changed { .. }
+        | ObjectError::Contended { .. }
+        | ObjectError::NoTree { .. }
         | ObjectError::BadAttribute { .. }
         | ObjectError::NoUpload { .. }
         | ObjectError::NoPart { .. }

@@ -1,12 +1,17 @@
 //! Between the words of S3 and those of the tree.
 
-use eggs_object_store::{FoundObject, ObjectVersion};
+use eggs_object_store::{
+    FoundObject, ObjectProperties, ObjectTags, ObjectTree, VersionId, Versioning,
+};
 use eggs_proto::FileTime;
-use object_store::{Attribute, Attributes};
+use hex_simd::AsciiCase;
+use object_store::Attribute;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use s3s::dto::{ETag, EncodingType, Metadata, Timestamp};
+use s3s::dto::{ETag, EncodingType, Metadata, Timestamp, TimestampFormat};
 use s3s::{S3Result, s3_error};
 
+/// The MD5 sum of no bytes.
+const EMPTY_MD5: &str = "d41d8cd98f00b204e9800998ecf8427e";
 /// What stays as it is in a key that a client wants encoded.
 const KEPT: &AsciiSet = &NON_ALPHANUMERIC
     .remove(b'-')
@@ -28,13 +33,15 @@ pub struct ObjectHeaders {
     pub content_language: Option<String>,
     /// `Content-Type`
     pub content_type: Option<String>,
+    /// `Expires`
+    pub expires: Option<Timestamp>,
     /// `x-amz-meta-*`
     pub metadata: Option<Metadata>,
 }
 
 impl ObjectHeaders {
     /// As the tree keeps them.
-    pub fn into_attributes(self) -> Attributes {
+    pub fn into_properties(self, tags: ObjectTags) -> ObjectProperties {
         let encoding = self.content_encoding.as_deref().and_then(own_encoding);
         let named = [
             (Attribute::CacheControl, self.cache_control),
@@ -48,11 +55,16 @@ impl ObjectHeaders {
             .filter_map(|(name, value)| Some((name, value?)));
         let metadata = self.metadata.unwrap_or_default().into_iter();
         let metadata = metadata.map(|(name, value)| (Attribute::Metadata(name.into()), value));
-        named.chain(metadata).collect()
+        ObjectProperties {
+            attributes: named.chain(metadata).collect(),
+            expires: self.expires.as_ref().map(http_date),
+            tags,
+        }
     }
 
     /// As a client is told them.
-    pub fn of(attributes: &Attributes) -> Self {
+    pub fn of(properties: &ObjectProperties) -> Self {
+        let (attributes, expires) = (&properties.attributes, properties.expires.as_deref());
         let text = |name| attributes.get(&name).map(|value| value.to_string());
         let metadata = attributes.iter().filter_map(|(name, value)| match name {
             Attribute::Metadata(name) => Some((name.to_string(), value.to_string())),
@@ -63,7 +75,9 @@ impl ObjectHeaders {
             content_disposition: text(Attribute::ContentDisposition),
             content_encoding: text(Attribute::ContentEncoding),
             content_language: text(Attribute::ContentLanguage),
-            content_type: text(Attribute::ContentType),
+            content_type: text(Attribute::ContentType).or(Some("binary/octet-stream".to_owned())),
+            expires: expires
+                .and_then(|date| Timestamp::parse(TimestampFormat::HttpDate, date).ok()),
             metadata: Some(metadata.collect()),
         }
     }
@@ -71,26 +85,58 @@ impl ObjectHeaders {
 
 /// `aws-chunked` is about the way to us, not about the object.
 fn own_encoding(header: &str) -> Option<String> {
-    let codings = header.split(',').map(str::trim);
+    let codings = header.split(',');
     let codings: Vec<_> = codings
-        .filter(|coding| !matches!(*coding, "" | "aws-chunked"))
+        .filter(|coding| !matches!(coding.trim(), "" | "aws-chunked"))
         .collect();
-    (!codings.is_empty()).then(|| codings.join(","))
+    (!codings.is_empty()).then(|| codings.join(",").trim().to_owned())
 }
 
-/// The ETag of a content.
-pub fn e_tag(version: ObjectVersion) -> ETag {
-    ETag::Strong(version.to_string())
+/// The ETag of a described object. Without a record it is the version, which has a `-` in it: that
+/// tells clients that it is no MD5 sum.
+pub fn e_tag(object: &FoundObject) -> ETag {
+    let Some(record) = &object.record else {
+        return ETag::Strong(match object.version.size {
+            0 => EMPTY_MD5.to_owned(),
+            _ => object.version.to_string(),
+        });
+    };
+    let md5 = hex_simd::encode_to_string(record.digest.md5, AsciiCase::Lower);
+    ETag::Strong(match record.digest.parts {
+        0 => md5,
+        parts => format!("{md5}-{parts}"),
+    })
 }
 
-/// When an object was written.
+/// The version id of a described object. An unversioned bucket names none.
+pub fn version_id(tree: &ObjectTree, object: &FoundObject) -> Option<String> {
+    (tree.versioning() != Versioning::Off).then(|| VersionId::of(object).to_string())
+}
+
+/// The same in the answer to a write, which does not name the id `null`.
+pub fn new_version_id(tree: &ObjectTree, object: &FoundObject) -> Option<String> {
+    version_id(tree, object).filter(|_| VersionId::of(object) != VersionId::Null)
+}
+
+/// When a described object was written. With a record its content is as it was written, so later
+/// changes of tags or owners do not count.
 pub fn last_modified(object: &FoundObject) -> Timestamp {
-    timestamp(object.modified)
+    timestamp(match object.record {
+        Some(_) => object.named,
+        None => object.modified,
+    })
 }
 
-/// A time as S3 has it.
+/// A time as a header has it.
+pub fn http_date(time: &Timestamp) -> String {
+    let mut text = Vec::new();
+    let written = time.format(TimestampFormat::HttpDate, &mut text);
+    written.map_or(String::new(), |()| String::from_utf8_lossy(&text).into())
+}
+
+/// A time as S3 has it: in whole seconds, so that a listing and a header name the same one.
 pub fn timestamp(FileTime(nanoseconds): FileTime) -> Timestamp {
-    let time = time::OffsetDateTime::from_unix_timestamp_nanos(nanoseconds.into());
+    let time = time::OffsetDateTime::from_unix_timestamp(nanoseconds.div_euclid(1_000_000_000));
     time.unwrap_or(time::OffsetDateTime::UNIX_EPOCH).into()
 }
 
@@ -99,34 +145,54 @@ pub fn size(bytes: u64) -> i64 {
     i64::try_from(bytes).unwrap_or(i64::MAX)
 }
 
-/// A key or prefix in an answer, which XML cannot hold in every case.
-pub fn encoded(text: String, encoding: Option<&EncodingType>) -> S3Result<String> {
-    match encoding.map(EncodingType::as_str) {
-        None => Ok(text),
-        Some(EncodingType::URL) => Ok(utf8_percent_encode(&text, KEPT).to_string()),
-        Some(_) => Err(s3_error!(InvalidArgument, "the encoding type is 'url'")),
+/// How an answer writes keys and prefixes, which XML cannot hold in every case.
+#[derive(Clone, Copy)]
+pub enum KeyEncoding {
+    /// As they are.
+    Plain,
+    /// With percent signs.
+    Url,
+}
+
+impl KeyEncoding {
+    /// The one that a request asks for.
+    pub fn of(wanted: &Option<EncodingType>) -> S3Result<Self> {
+        match wanted.as_ref().map(EncodingType::as_str) {
+            None | Some("") => Ok(Self::Plain),
+            Some(EncodingType::URL) => Ok(Self::Url),
+            Some(_) => Err(s3_error!(InvalidArgument, "the encoding type is 'url'")),
+        }
+    }
+
+    /// Encodes a text.
+    pub fn apply(self, text: String) -> String {
+        match self {
+            Self::Plain => text,
+            Self::Url => utf8_percent_encode(&text, KEPT).to_string(),
+        }
+    }
+
+    /// Encodes a text, if there is one.
+    pub fn map(self, text: Option<String>) -> Option<String> {
+        text.map(|text| self.apply(text))
     }
 }
 
 /// Names the place in a listing after a key.
 pub fn token_of(key: &str) -> String {
-    key.bytes().map(|byte| format!("{byte:02x}")).collect()
+    hex_simd::encode_to_string(key, AsciiCase::Lower)
 }
 
 /// The key of a place in a listing.
 pub fn key_of(token: &str) -> S3Result<String> {
-    let digits = token.as_bytes().chunks(2);
-    let bytes = digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
-    let bytes = bytes.collect::<Option<Vec<u8>>>();
-    let key = bytes.and_then(|key| String::from_utf8(key).ok());
-    // Other tokens, like `+1`, parse as well.
-    let key = key.filter(|key| token_of(key) == token);
-    key.ok_or_else(|| {
-        s3_error!(
-            InvalidArgument,
-            "the continuation token is not one of this server"
-        )
-    })
+    let key = hex_simd::decode_to_vec(token).ok();
+    key.and_then(|key| String::from_utf8(key).ok())
+        .ok_or_else(|| {
+            s3_error!(
+                InvalidArgument,
+                "the continuation token is not one of this server"
+            )
+        })
 }
 
 #[cfg(test)]
@@ -141,7 +207,7 @@ mod tests {
             metadata: Some([("a".to_owned(), "b".to_owned())].into_iter().collect()),
             ..ObjectHeaders::default()
         };
-        let back = ObjectHeaders::of(&headers.into_attributes());
+        let back = ObjectHeaders::of(&headers.into_properties(ObjectTags::new()));
         assert_eq!(back.content_encoding.as_deref(), Some("gzip"));
         assert_eq!(back.content_type.as_deref(), Some("text/plain"));
         assert_eq!(
@@ -163,9 +229,8 @@ mod tests {
 
     #[test]
     fn keys_are_encoded_on_demand() {
-        let url = EncodingType::from_static(EncodingType::URL);
-        let encode = |encoding| encoded("a b/c+\u{1}".to_owned(), encoding).unwrap();
-        assert_eq!(encode(Some(&url)), "a%20b/c%2B%01");
-        assert_eq!(encode(None), "a b/c+\u{1}");
+        let encode = |encoding: KeyEncoding| encoding.apply("a b/c+\u{1}".to_owned());
+        assert_eq!(encode(KeyEncoding::Url), "a%20b/c%2B%01");
+        assert_eq!(encode(KeyEncoding::Plain), "a b/c+\u{1}");
     }
 }

@@ -1,60 +1,42 @@
-//! Refuses writes that ask for unsupported features. For example, a client must not believe that an
+//! Refuses fields that ask for unsupported features. For example, a client must not believe that an
 //! object is encrypted.
 
-use hyper::HeaderMap;
-use s3s::{S3Result, s3_error as answer};
+use s3s::dto::{ObjectCannedACL, StorageClass};
+use s3s::{S3Error, S3Result, s3_error as answer};
 
-/// Headers that change storage or access of an object. A name that ends with `-` is a prefix.
-const HEADERS: [&str; 5] = [
-    "x-amz-server-side-encryption",
-    "x-amz-server-side-encryption-",
-    "x-amz-tagging",
-    "x-amz-grant-",
-    "x-amz-object-lock-",
-];
-/// Access lists that match the default.
-const USUAL_ACLS: [&str; 2] = ["private", "bucket-owner-full-control"];
+/// The answer to a request with a field that its operation only accepts as absent.
+pub fn unsupported() -> S3Error {
+    answer!(
+        NotImplemented,
+        "this server has no encryption, object lock, grants, MFA, redirects, appends, regions \
+         or archives, and the request asks for one of them"
+    )
+}
 
-/// Refuses a write with such a header.
-pub fn refuse_unsupported(headers: &HeaderMap) -> S3Result<()> {
-    let is_meant = |name: &str| {
-        let mut known = HEADERS.iter();
-        known.any(|known| name == *known || known.ends_with('-') && name.starts_with(known))
-    };
-    if let Some(name) = headers.keys().find(|name| is_meant(name.as_str())) {
-        return Err(answer!(
+/// Accepts the canned access lists that give rights to the owner alone.
+pub fn check_acl(acl: Option<&str>) -> S3Result<()> {
+    match acl {
+        None
+        | Some(
+            ObjectCannedACL::PRIVATE
+            | ObjectCannedACL::BUCKET_OWNER_READ
+            | ObjectCannedACL::BUCKET_OWNER_FULL_CONTROL,
+        ) => Ok(()),
+        Some(_) => Err(answer!(
             NotImplemented,
-            "this server cannot do what {name} asks for"
-        ));
-    }
-    match headers.get("x-amz-acl") {
-        Some(acl) if !USUAL_ACLS.iter().any(|usual| acl == usual) => Err(answer!(
-            NotImplemented,
-            "this server has no access lists: access keys say who may read"
+            "this server has no access lists: its file of access keys says who may read"
         )),
-        Some(_) | None => Ok(()),
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn encryption_tags_and_public_objects_are_refused() {
-        let refused = |name: &'static str, value: &str| {
-            let headers = HeaderMap::from_iter([(name.parse().unwrap(), value.parse().unwrap())]);
-            refuse_unsupported(&headers).is_err()
-        };
-        assert!(refused("x-amz-server-side-encryption", "AES256"));
-        assert!(refused(
-            "x-amz-server-side-encryption-customer-algorithm",
-            "AES256"
-        ));
-        assert!(refused("x-amz-tagging", "a=b"));
-        assert!(refused("x-amz-acl", "public-read"));
-        assert!(!refused("x-amz-acl", "private"));
-        assert!(!refused("x-amz-tagging-directive", "COPY"));
-        assert!(!refused("x-amz-meta-tagging", "a=b"));
+/// Accepts what a new object asks for if it is what every object gets.
+pub fn check_storage(acl: Option<ObjectCannedACL>, class: Option<StorageClass>) -> S3Result<()> {
+    check_acl(acl.as_ref().map(ObjectCannedACL::as_str))?;
+    match class.as_ref().map(StorageClass::as_str) {
+        None | Some(StorageClass::STANDARD) => Ok(()),
+        Some(_) => Err(answer!(
+            NotImplemented,
+            "the only storage class is STANDARD: the policies of a directory choose its disks"
+        )),
     }
 }

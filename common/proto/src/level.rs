@@ -66,6 +66,12 @@ impl Feature {
         since: FeatureLevel(2),
     };
 
+    /// Delete markers and discarded versions: [`SnapshotKind`](crate::shard::SnapshotKind).
+    pub const VERSIONING: Self = Self {
+        name: "the versioning of buckets",
+        since: FeatureLevel(2),
+    };
+
     /// [`ClientIdentity::gids`](crate::ClientIdentity::gids), which older servers take for users.
     pub const IDENTITY_GROUPS: Self = Self {
         name: "an identity with users and groups",
@@ -91,8 +97,8 @@ pub const LEVELS: &[LevelChange] = &[
     },
     LevelChange {
         version: "0.2.0",
-        adds: "the policies hdd and edit, locks between hosts, packs of small blocks, and \
-               identities with users and groups",
+        adds: "the policies hdd and edit, locks between hosts, packs of small blocks, \
+               versioned buckets, and identities with users and groups",
     },
 ];
 

@@ -29,6 +29,8 @@ pub const BODY_BYTES_MAX: u32 = 16 << 20;
 pub const PAYLOAD_BYTES_MAX: u32 = 100 << 20;
 /// Most entries in one answer of a listing.
 pub const LIST_ENTRIES_MAX: u32 = 4096;
+/// Longest prefix or lower bound of a sorted listing, in bytes: a path and one more byte.
+pub const SORT_BOUND_BYTES_MAX: usize = 4097;
 /// Most names of a directory that are told with a lease of it.
 pub const LEASED_NAMES_MAX: u32 = 256;
 /// A draft that its owner does not renew ends after this time, in milliseconds.

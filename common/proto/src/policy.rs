@@ -16,6 +16,11 @@ pub struct SnapshotPolicy {
     pub keep_versions: Option<u32>,
 }
 
+impl SnapshotPolicy {
+    /// How long the default policy keeps old versions. No policy keeps a discarded one longer.
+    pub const KEEP_MS_DEFAULT: u64 = 24 * 3600 * 1000;
+}
+
 /// One row of the extent policy: extents up to this size use this scheme.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExtentRow {
@@ -251,7 +256,7 @@ impl Default for PolicySet {
         };
         Self {
             snapshot: SnapshotPolicy {
-                keep_ms: Some(24 * 3600 * 1000),
+                keep_ms: Some(SnapshotPolicy::KEEP_MS_DEFAULT),
                 keep_versions: None,
             },
             extent: ExtentPolicy {

@@ -2,13 +2,14 @@
 //!
 //! A snapshot is due when it was removed more than `keep_ms` ago, or when `keep_versions` newer
 //! versions of its name exist. A rename leaves a snapshot entry that owns no file and does not
-//! count as a version. Collections that another collector began are always finished.
+//! count as a version. Neither do delete markers and discarded versions. A discarded version is
+//! due after a day at the latest. Collections that another collector began are always finished.
 //!
 //! **Invariant:** ages are in steady time, so no jump of a clock makes a snapshot due.
 //! **Invariant:** snapshots arrive in order of (hash, name, creation). Only those of one name are
 //! in memory.
 
-use eggs_proto::shard::{DirectoryInfo, Snapshot};
+use eggs_proto::shard::{DirectoryInfo, Snapshot, SnapshotKind};
 use eggs_proto::{InodeId, Policy, SnapshotPolicy, Time};
 
 /// Most versions of one name that are compared with each other. Further ones form a group of their
@@ -100,18 +101,25 @@ impl SnapshotPlan {
         self.next_due
     }
 
+    /// When a snapshot is due by its age; `None` for never.
+    fn kept_until(&self, snapshot: &Snapshot) -> Option<Time> {
+        let keep_ms_max = match snapshot.kind {
+            SnapshotKind::Discarded => Some(SnapshotPolicy::KEEP_MS_DEFAULT),
+            SnapshotKind::Version | SnapshotKind::Marker | SnapshotKind::NullMarker => None,
+        };
+        let keep_ms = self.policy.keep_ms.into_iter().chain(keep_ms_max).min()?;
+        Some(snapshot.removed_steady.plus_ms(keep_ms))
+    }
+
     fn close_name(&mut self) {
         let mut newer = 0u32;
         let first = self.due.len();
         for snapshot in std::mem::take(&mut self.versions).into_iter().rev() {
             let crowded = self.policy.keep_versions.is_some_and(|keep| newer >= keep);
-            if snapshot.owned {
+            if snapshot.owned && snapshot.kind == SnapshotKind::Version {
                 newer = newer.saturating_add(1);
             }
-            let until = self
-                .policy
-                .keep_ms
-                .map(|keep| snapshot.removed_steady.plus_ms(keep));
+            let until = self.kept_until(&snapshot);
             let expired = until.is_some_and(|until| self.now >= until);
             if crowded || expired || snapshot.collecting {
                 let steps = steps(self.dir, &snapshot);
@@ -164,6 +172,7 @@ mod tests {
             owned: true,
             collecting: false,
             reference: None,
+            kind: SnapshotKind::Version,
         }
     }
 
@@ -243,6 +252,26 @@ mod tests {
         };
         let snapshots = [snapshot("a", 1, 9_999), mark, begun];
         assert_eq!(due(policy(None, Some(1)), &snapshots), [3]);
+    }
+
+    #[test]
+    fn discarded_versions_expire_and_neither_they_nor_markers_are_counted() {
+        let discarded = Snapshot {
+            kind: SnapshotKind::Discarded,
+            ..snapshot("a", 2, 9_000)
+        };
+        let marker = Snapshot {
+            kind: SnapshotKind::Marker,
+            owned: false,
+            ..snapshot("a", 9_000, 9_000)
+        };
+        let snapshots = [snapshot("a", 1, 2), discarded, marker];
+        let next = Time(9_000 + SnapshotPolicy::KEEP_MS_DEFAULT);
+        for keep_versions in [None, Some(1)] {
+            let planned = plan(policy(None, keep_versions), &snapshots);
+            assert_eq!(planned, (vec![], Some(next)));
+        }
+        assert_eq!(due(policy(Some(1000), None), &snapshots), [1, 2, 9_000]);
     }
 
     #[test]

@@ -82,6 +82,8 @@ impl AuditedChange {
             C::AddName(link) => named("link", link.dir, &[&link.source, &link.name]),
             C::Rename(file) => named("rename", file.dir, &[&file.source, &file.target]),
             C::Undelete(file) => named("undelete", file.dir, &[&file.name]),
+            C::MarkDeleted(marker) => named("markdeleted", marker.dir, &[&marker.name]),
+            C::DiscardVersion(version) => named("discard", version.dir, &[&version.name]),
             C::SetAttributes(change) => of_inode("setattr", change.inode),
             C::SetXattr(change) => of_inode("setxattr", change.inode),
             C::RemoveXattr(change) => of_inode("removexattr", change.inode),

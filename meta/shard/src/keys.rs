@@ -25,6 +25,8 @@
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
 //! | drafts | directory or file | [`DraftList`](crate::state::DraftList) |
 //! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
+//! | names | directory, 0, name, and `/` for a directory | empty |
+//! | names | directory, 1, name, 0, created | empty |
 //!
 //! **Invariant:** a key parses to the values that it was built from, and no two values share a key.
 //! Names contain no zero byte, so the zero after the name keeps the snapshots of a name together.
@@ -71,6 +73,8 @@ pub const LOCKS: Table = Table(32);
 pub const DRAFTS: Table = Table(33);
 /// Forwards that are not yet stored on disks.
 pub const FORWARDS: Table = Table(34);
+/// Index of dentries and snapshots in the order of their names.
+pub const NAMES: Table = Table(35);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -98,6 +102,7 @@ pub const TABLES: &[TableSpec] = &[
     spec(LOCKS, "locks"),
     spec(DRAFTS, "drafts"),
     spec(FORWARDS, "forwards"),
+    spec(NAMES, "names"),
     #[cfg(feature = "next-level")]
     spec(NEXT_LEVEL, "next_level"),
 ];
@@ -122,9 +127,7 @@ pub fn inode(id: InodeId) -> [u8; 8] {
 
 /// Key of a current dentry.
 pub fn dentry(dir: InodeId, hash: NameHash, name: &Name) -> Vec<u8> {
-    let mut key = dentry_position(dir, hash);
-    key.extend_from_slice(name.as_bytes());
-    key
+    [&pair(dir.get(), hash.0)[..], name.as_bytes()].concat()
 }
 
 /// The smallest key that a dentry with this hash can have.
@@ -138,6 +141,42 @@ pub fn snapshot(dir: InodeId, key: &SnapshotKey) -> Vec<u8> {
     bytes.push(0);
     bytes.extend_from_slice(&key.created.0.to_be_bytes());
     bytes
+}
+
+/// A part of a directory in [`NAMES`]. A listing of current names reads no rows of snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameSection {
+    /// The rows of dentries.
+    Current = 0,
+    /// The rows of snapshots.
+    Old = 1,
+}
+
+/// What a row of [`NAMES`] stands for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameRow {
+    /// The dentry of a file or symlink.
+    File,
+    /// The dentry of a directory.
+    Directory,
+    /// The snapshot of a file or symlink with this time of creation.
+    Old(Time),
+}
+
+/// Key in the index of names.
+pub fn name_row(dir: InodeId, name: &Name, row: NameRow) -> Vec<u8> {
+    let (dir, name) = (inode(dir), name.as_bytes());
+    let (current, old) = ([NameSection::Current as u8], [NameSection::Old as u8]);
+    match row {
+        NameRow::File => [&dir[..], &current, name].concat(),
+        NameRow::Directory => [&dir[..], &current, name, b"/"].concat(),
+        NameRow::Old(created) => [&dir[..], &old, name, &[0], &created.0.to_be_bytes()].concat(),
+    }
+}
+
+/// The smallest key in a section of the index of names whose sort key begins with `bound`.
+pub fn name_position(dir: InodeId, section: NameSection, bound: &[u8]) -> Vec<u8> {
+    [&inode(dir)[..], &[section as u8], bound].concat()
 }
 
 /// Key of an extent.
@@ -184,9 +223,7 @@ pub const fn lock_bucket(bucket: u16) -> [u8; 2] {
 
 /// Key of an extended attribute.
 pub fn xattr(id: InodeId, name: &XattrName) -> Vec<u8> {
-    let mut key = inode(id).to_vec();
-    key.extend_from_slice(name.as_bytes());
-    key
+    [&inode(id)[..], name.as_bytes()].concat()
 }
 
 /// Key of what a directory knows about a child.
@@ -232,6 +269,23 @@ pub fn parse_snapshot(key: &[u8]) -> Result<(InodeId, SnapshotKey), Fault> {
             created,
         },
     ))
+}
+
+/// Reads [`name_row`]. Other bytes are no fault, because a repair can remove the row.
+pub fn parse_name_row(key: &[u8]) -> Option<(InodeId, Name, NameRow)> {
+    let (dir, rest) = key.split_first_chunk::<8>()?;
+    let (name, row) = match rest {
+        [0, name @ .., b'/'] => (name, NameRow::Directory),
+        [0, name @ ..] => (name, NameRow::File),
+        [1, rest @ ..] => {
+            let (front, created) = rest.split_last_chunk::<8>()?;
+            let created = Time(u64::from_be_bytes(*created));
+            (front.strip_suffix(&[0])?, NameRow::Old(created))
+        }
+        _ => return None,
+    };
+    let dir = InodeId::try_from(u64::from_be_bytes(*dir)).ok()?;
+    Some((dir, Name::new(name).ok()?, row))
 }
 
 /// Reads [`extent`].
@@ -400,6 +454,21 @@ mod tests {
         let parsed = parse_tree_child(&tree_child(DIR, FILE)).unwrap();
         assert_eq!(parsed, (DIR, FILE));
         assert!(parse_tree_child(&[0xff; 16]).is_err());
+    }
+
+    #[test]
+    fn rows_of_names_are_pinned_and_parse() {
+        let name = Name::new(*b"abc").unwrap();
+        for (row, expected) in [
+            (NameRow::File, "00616263"),
+            (NameRow::Directory, "006162632f"),
+            (NameRow::Old(Time(9)), "01616263000000000000000009"),
+        ] {
+            let key = name_row(DIR, &name, row);
+            assert_eq!(hex(&key), format!("0008000000123407{expected}"));
+            assert_eq!(parse_name_row(&key), Some((DIR, name.clone(), row)));
+        }
+        assert_eq!(parse_name_row(&inode(DIR)), None);
     }
 
     #[test]

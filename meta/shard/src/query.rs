@@ -42,6 +42,7 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
         Q::Lookup { dir, name } => queries::lookup::answer(read, *dir, name),
         Q::Stat { inode } => queries::stat::answer(read, *inode),
         Q::List { dir, after, limit } => queries::list::answer(read, *dir, after.as_ref(), *limit),
+        Q::ListSorted(listing) => queries::list_sorted::answer(read, listing),
         Q::ReadLink { inode } => queries::read_link::answer(read, *inode),
         Q::Extents {
             file,

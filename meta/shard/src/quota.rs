@@ -7,12 +7,13 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{
-    AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, DraftTerms, LastContent,
-    Publish, PublishTarget, Replace, ShardChange as C, UndeleteFile,
+    AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, DiscardVersion, DraftTerms,
+    LastContent, Publish, PublishTarget, Replace, ShardChange as C, UndeleteFile,
 };
 use eggs_proto::{InodeId, Name, QuotaCharge, ShardId};
 
 use crate::records::InodeRecord;
+use crate::result::split;
 use crate::state::{StateReader, bytes_of};
 
 /// Returns what a client's change adds to a directory; `None` if it adds nothing.
@@ -72,6 +73,10 @@ pub fn quota_charge(
             let replaced = read.replaced(*dir, name, *replace)?;
             (*dir, read.charged_bytes(*inode)?, replaced)
         }
+        C::DiscardVersion(discard) => match read.uncovered(discard)? {
+            Some(change) => change,
+            None => return Ok(None),
+        },
         C::CreateTransient(_)
         | C::CreateWithExtent(_)
         | C::Reserve(_)
@@ -86,6 +91,7 @@ pub fn quota_charge(
         | C::Scrap(_)
         | C::DestroyTransient(_)
         | C::Unlink(_)
+        | C::MarkDeleted(_)
         | C::Rename(_)
         | C::SetAttributes(_)
         | C::SetPolicy(_)
@@ -161,6 +167,17 @@ impl StateReader<'_> {
                 .charged_directory()
                 .map(|dir| (dir, after, Some(before)))),
         }
+    }
+
+    /// What a discard changes; `None` if it restores no version.
+    fn uncovered(self, discard: &DiscardVersion) -> Result<Option<SizeChange>, Fault> {
+        let plan = split(self.plan_discard(discard))?.ok();
+        let Some((_, restored)) = plan.and_then(|plan| plan.successor) else {
+            return Ok(None);
+        };
+        let bytes = self.charged_bytes(restored.inode)?;
+        let replaced = self.replaced(discard.dir, &discard.name, Replace::Files)?;
+        Ok(Some((discard.dir, bytes, replaced)))
     }
 
     /// What showing a draft of this size would change.

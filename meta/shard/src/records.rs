@@ -13,12 +13,14 @@ use eggs_machine::Stored;
 mod cached_attributes;
 mod holders;
 mod lineage;
+mod snapshot;
 
 pub use cached_attributes::CacheOwner;
 pub(crate) use cached_attributes::CachedAttributes;
 use cached_attributes::{CachedForm, CommonForm};
 pub use holders::{FileHolders, LocalHolder};
 pub use lineage::FileLineage;
+pub use snapshot::SnapshotRecord;
 
 /// The largest file whose content is stored in its inode record, in bytes. A file of this size
 /// doubles the I/O of reading or changing attributes.
@@ -261,86 +263,6 @@ pub enum LockedFor {
     Target,
     /// The inode is exchanged with another one and gets its name.
     Exchange,
-}
-
-/// A snapshot dentry: an old version of a name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "SnapshotForm", into = "SnapshotForm")]
-pub struct SnapshotRecord {
-    pub(crate) inode: InodeId,
-    pub(crate) removed: Time,
-    pub(crate) removed_steady: Time,
-    pub(crate) owned: bool,
-    pub(crate) collecting: bool,
-    /// The reference to a file of another shard, if the snapshot owns it by one.
-    pub(crate) reference: Option<ReferenceId>,
-}
-
-/// The stored form of a snapshot dentry.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct SnapshotForm {
-    inode: InodeId,
-    removed: Time,
-    removed_steady: Time,
-    owned: OwnedForm,
-    collecting: bool,
-}
-
-/// Whether a snapshot owns its inode, and by which reference.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-enum OwnedForm {
-    No,
-    Yes,
-    By(ReferenceId),
-}
-
-impl From<SnapshotRecord> for SnapshotForm {
-    fn from(record: SnapshotRecord) -> Self {
-        let SnapshotRecord {
-            inode,
-            removed,
-            removed_steady,
-            owned,
-            collecting,
-            reference,
-        } = record;
-        Self {
-            inode,
-            removed,
-            removed_steady,
-            owned: match (owned, reference) {
-                (false, _) => OwnedForm::No,
-                (true, None) => OwnedForm::Yes,
-                (true, Some(reference)) => OwnedForm::By(reference),
-            },
-            collecting,
-        }
-    }
-}
-
-impl From<SnapshotForm> for SnapshotRecord {
-    fn from(form: SnapshotForm) -> Self {
-        let SnapshotForm {
-            inode,
-            removed,
-            removed_steady,
-            owned,
-            collecting,
-        } = form;
-        let (owned, reference) = match owned {
-            OwnedForm::No => (false, None),
-            OwnedForm::Yes => (true, None),
-            OwnedForm::By(reference) => (true, Some(reference)),
-        };
-        Self {
-            inode,
-            removed,
-            removed_steady,
-            owned,
-            collecting,
-            reference,
-        }
-    }
 }
 
 /// An extent of a file.
@@ -702,16 +624,6 @@ impl DirectoryRecord {
             DirectoryStatus::Attached => Ok(()),
             DirectoryStatus::Detaching(_) => Err(Refusal::Locked),
             DirectoryStatus::Removed(_) => Err(Refusal::NotFound),
-        }
-    }
-}
-
-impl SnapshotRecord {
-    /// What the name refers to after the snapshot is restored.
-    pub(crate) const fn target(&self) -> DentryTarget {
-        match self.reference {
-            Some(reference) => DentryTarget::Reference(self.inode, reference),
-            None => DentryTarget::Inode(self.inode),
         }
     }
 }

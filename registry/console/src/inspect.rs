@@ -195,7 +195,8 @@ async fn versions(client: &Client, path: &[u8]) -> Result<Vec<VersionJson>, Clie
         removed: None,
         restorable: false,
     });
-    let old = found.old.iter().rev().map(|old| ListedVersion {
+    let old = found.old.iter().rev().filter(|old| !old.kind.is_marker());
+    let old = old.map(|old| ListedVersion {
         inode: old.inode,
         created: old.key.created,
         removed: Some(old.removed),

@@ -83,7 +83,7 @@ fn totals_come_to_agree_with_a_walk(cluster: &TestCluster) -> Result<()> {
 
 #[test]
 fn nothing_is_found_in_a_sound_cluster_in_use() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     fs::create_dir(cluster.mount().join("shared")).context("make a directory")?;
     let empty = check(&cluster, &[])?;
     assert_eq!(empty["checked"]["shards"], 256);

@@ -273,7 +273,7 @@ fn check_files(home: &PathBuf, cluster: &TestCluster, lost: &[(&str, InodeId)]) 
 
 #[test]
 fn what_spans_shards_is_found_and_mended() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let home = make(&cluster)?;
     ensure!(report(&cluster, &[])?.1["clean"] == true);
     let runtime = tokio::runtime::Runtime::new().context("start a runtime")?;

@@ -11,7 +11,7 @@ const SEEDS: usize = 20;
 
 #[test]
 fn mounts_behave_like_their_models() -> Result<()> {
-    let cluster = TestCluster::start(ClusterOptions::default())?;
+    let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     cluster.wait_healthy()?;
     let secret = cluster.dir().join("secret/client");
     let seeds = std::env::var("MOUNT_SEEDS").map_or(Ok(SEEDS), |seeds| seeds.parse())?;

@@ -54,6 +54,7 @@ fn map() -> ClusterMap {
     };
     ClusterMap {
         services: (1..=16).map(service).collect(),
+        level: eggs_proto::LevelRange::SUPPORTED.newest,
         ..ClusterMap::default()
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use eggs_model::{File, Mode, Model, OldVersion, Piece};
-use eggs_proto::shard::{DirectoryCursor, ShardQuery, ShardReply, Snapshot};
-use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, Name, Refusal};
+use eggs_proto::shard::{
+    DirectoryCursor, NameScope, ShardQuery, ShardReply, Snapshot, SortedListing,
+};
+use eggs_proto::{Attributes, Extent, ExtentBody, InodeId, Name, Refusal, XattrName};
 
 use crate::cluster::Cluster;
 use crate::run::NEW;
@@ -13,6 +15,10 @@ use crate::run::NEW;
 pub fn compare(cluster: &Cluster, model: &Model, dropped: usize) {
     for (id, directory) in &model.directories {
         assert_eq!(list(cluster, *id), directory.entries, "entries of {id}");
+        for scope in [NameScope::Current, NameScope::WithOld] {
+            let expected: Vec<_> = directory.sort_keys(scope).into_iter().collect();
+            assert_eq!(list_sorted(cluster, model, *id, scope), expected, "{id}");
+        }
         let mut old = directory.old.clone();
         old.sort();
         assert_eq!(old_versions(cluster, *id), old, "old versions in {id}");
@@ -140,6 +146,49 @@ fn list(cluster: &Cluster, dir: InodeId) -> BTreeMap<Name, InodeId> {
     }
 }
 
+/// Lists all sort keys with their inodes, in pages of two. Also compares sizes and values.
+fn list_sorted(
+    cluster: &Cluster,
+    model: &Model,
+    dir: InodeId,
+    scope: NameScope,
+) -> Vec<(Vec<u8>, Option<InodeId>)> {
+    let used = model.xattrs.values().flat_map(BTreeMap::keys).next();
+    let xattr = used.map_or_else(|| XattrName::new("user.a").unwrap(), Clone::clone);
+    let value_of = |inode| model.xattrs.get(&inode)?.get(&xattr).cloned();
+    let (mut keys, mut from) = (Vec::new(), Vec::new());
+    loop {
+        let answer = cluster.query(&ShardQuery::ListSorted(SortedListing {
+            dir,
+            prefix: Vec::new(),
+            from: from.clone(),
+            scope,
+            xattr: xattr.clone(),
+            limit: 2,
+        }));
+        let Ok(ShardReply::Sorted(page)) = answer else {
+            panic!("{answer:?}");
+        };
+        assert_eq!(page.own_xattr, value_of(dir));
+        assert!(!page.entries.is_empty() || (keys.is_empty() && !page.more));
+        for entry in page.entries {
+            if let Some(dentry) = entry.dentry
+                && !dentry.inode.is_directory()
+                && dentry.inode.shard() == dir.shard()
+            {
+                assert_eq!(entry.xattr, value_of(dentry.inode));
+                let size = stat(cluster, dentry.inode).unwrap().size;
+                assert_eq!(dentry.attributes.map(|found| found.size), Some(size));
+            }
+            from = entry.next_from();
+            keys.push((entry.sort_key(), entry.dentry.map(|dentry| dentry.inode)));
+        }
+        if !page.more {
+            return keys;
+        }
+    }
+}
+
 pub fn snapshots(cluster: &Cluster, dir: InodeId) -> Result<Vec<Snapshot>, Refusal> {
     let query = ShardQuery::Snapshots {
         dir,
@@ -157,6 +206,8 @@ fn old_versions(cluster: &Cluster, dir: InodeId) -> Vec<OldVersion> {
         name: snapshot.key.name,
         inode: snapshot.inode,
         owned: snapshot.owned,
+        kind: snapshot.kind,
+        shown: snapshot.key.created != snapshot.removed,
     };
     let snapshots = snapshots(cluster, dir).unwrap().into_iter();
     let mut versions: Vec<_> = snapshots.map(old).collect();

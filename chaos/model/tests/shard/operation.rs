@@ -106,6 +106,17 @@ pub enum Operation {
         name: Name,
         replace: Replace,
     },
+    MarkDeleted {
+        dir: usize,
+        name: Name,
+        is_null: bool,
+    },
+    /// Discards the current file of a name, or one of its snapshots, counted from the newest.
+    DiscardVersion {
+        dir: usize,
+        name: Name,
+        age: usize,
+    },
     SetXattr {
         inode: usize,
         name: XattrName,
@@ -172,7 +183,7 @@ pub enum ContentWay {
     },
 }
 
-const KINDS: usize = 28;
+const KINDS: usize = 30;
 /// The two ways to publish and the four ways to commit count separately.
 pub const LABELS: usize = KINDS + 4;
 /// These operations are drawn more often: removing a directory rarely succeeds, and there are
@@ -298,6 +309,16 @@ impl Operation {
                 name: target,
                 replace: replace(a / 4),
             },
+            36 => Self::MarkDeleted {
+                dir,
+                name: source,
+                is_null: c.is_multiple_of(2),
+            },
+            37 => Self::DiscardVersion {
+                dir,
+                name: source,
+                age: usize::from(c % 4 * (c / 4 % 2)),
+            },
             12 => Self::StartWithExtent { dir, kind: b },
             13 | 27 | 28 => Self::ProveAndPublish {
                 file,
@@ -376,6 +397,8 @@ impl Operation {
             Self::RemoveDirectory { .. } => "rmdir",
             Self::Collect { .. } => "collect",
             Self::Undelete { .. } => "undelete",
+            Self::MarkDeleted { .. } => "mark deleted",
+            Self::DiscardVersion { .. } => "discard version",
             Self::SetXattr { .. } => "set xattr",
             Self::RemoveXattr { .. } => "remove xattr",
             Self::SetMode { .. } => "chmod",

@@ -5,6 +5,7 @@ mod committing;
 mod converting;
 mod healing;
 mod transactions;
+mod versioning;
 mod writing;
 
 use crate::cluster::{Cluster, SHARD, key_of};
@@ -13,8 +14,8 @@ use crate::operation::Operation;
 use eggs_model::{Entry, File, Model, Piece};
 use eggs_proto::shard::{
     AddName, BeginCollect, CollectSnapshot, CreateFile, CreateSymlink, DirectoryOutcome,
-    ErasedBlock, GarbageErased, LastContent, LockVersion, NewDentry, PlacedBlock, Publish,
-    PublishTarget, RemoveDirectory, RenameDentry, Replace, ReserveFiles, RestoreDentry,
+    ErasedBlock, GarbageErased, LastContent, LockVersion, MarkerKind, NewDentry, PlacedBlock,
+    Publish, PublishTarget, RemoveDirectory, RenameDentry, Replace, ReserveFiles, RestoreDentry,
     ReviveDirectory, ScrapTransient, SettleDirectory, ShardChange as C, ShardReply, Snapshot,
     UndeleteFile, UnlinkFile,
 };
@@ -181,6 +182,13 @@ impl Run {
                 name,
                 replace,
             } => self.undelete(&self.entry(*dir, name), *index, *replace),
+            Operation::MarkDeleted { dir, name, is_null } => {
+                let kind = [MarkerKind::Numbered, MarkerKind::Null][usize::from(*is_null)];
+                self.mark_deleted(&self.entry(*dir, name), kind)
+            }
+            Operation::DiscardVersion { dir, name, age } => {
+                self.discard_version(&self.entry(*dir, name), *age)
+            }
             Operation::SetXattr {
                 inode,
                 name,
@@ -350,6 +358,7 @@ impl Run {
             snapshot.key.name == wanted.name
                 && snapshot.inode == wanted.inode
                 && snapshot.owned == wanted.owned
+                && snapshot.kind == wanted.kind
         });
         found.nth(alike).map(|snapshot| (index, snapshot))
     }

@@ -255,6 +255,9 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::SettleReferences(_)
         | C::FinishHeal { .. } => OnNames::Nothing,
         C::Repair(_) => return Err("nobody repairs anything here".into()),
+        C::MarkDeleted(_) | C::DiscardVersion(_) => {
+            return Err("no simulated client has versioned buckets".into());
+        }
     })
 }
 
@@ -325,6 +328,8 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::DetachDirectory { .. }
         | C::SettleDirectory { .. }
         | C::Undelete { .. }
+        | C::MarkDeleted(_)
+        | C::DiscardVersion(_)
         | C::ReviveDirectory { .. }
         | C::LockVersion { .. }
         | C::RestoreDentry { .. }

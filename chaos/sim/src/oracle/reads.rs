@@ -40,6 +40,7 @@ impl World {
             | ShardQuery::Stat { .. }
             | ShardQuery::ReadLink { .. }
             | ShardQuery::Snapshots { .. }
+            | ShardQuery::ListSorted(_)
             | ShardQuery::VisitTransients { .. }
             | ShardQuery::VisitDirectories { .. }
             | ShardQuery::VisitFiles { .. }

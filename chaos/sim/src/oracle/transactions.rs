@@ -302,6 +302,8 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::GarbageErased { .. }
         | ShardChange::CreateWithExtent { .. }
         | ShardChange::Undelete { .. }
+        | ShardChange::MarkDeleted(_)
+        | ShardChange::DiscardVersion(_)
         | ShardChange::Reserve { .. }
         | ShardChange::ReserveName { .. }
         | ShardChange::SetXattr { .. }

@@ -200,6 +200,9 @@ fn show_step(step: &RepairStep) -> String {
         RepairStep::Shard(ShardRepair::NameDates { dir, name }) => {
             format!("move the future dates of {} in {dir}", show_name(name))
         }
+        RepairStep::Shard(ShardRepair::NameIndex { shard, .. }) => {
+            format!("rewrite a row in the index of names of shard {shard}")
+        }
         RepairStep::Shard(ShardRepair::ReportAgain { dir }) => {
             format!("let {dir} report again")
         }

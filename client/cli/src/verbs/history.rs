@@ -33,13 +33,17 @@ struct VersionRow {
     owned: bool,
     /// False for a draft that was set aside.
     shown: bool,
+    /// True for a delete marker, which has no inode.
+    is_marker: bool,
 }
 
 pub(crate) async fn run(context: &VerbContext, path: &OsStr) -> Result<ExitStatus, VerbFailure> {
     let failed = |error| VerbFailure::remote("show the history of", show(path), &error);
     let client = &context.client;
-    let versions = client.versions(path.as_bytes()).await.map_err(failed)?;
-    let rows = rows(&versions);
+    let places = client.path_history(path.as_bytes()).await.map_err(failed)?;
+    let oldest_first = places.iter().rev();
+    let mut rows: Vec<_> = oldest_first.flat_map(|it| rows(&it.versions)).collect();
+    rows.sort_by_key(|row| (row.removed.is_none(), row.removed));
     if rows.is_empty() {
         let sentence = format!("cannot show the history of {}: it has none", show(path));
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
@@ -74,6 +78,7 @@ fn rows(versions: &Versions) -> Vec<VersionRow> {
         state: "current",
         owned: true,
         shown: true,
+        is_marker: false,
     });
     old.chain(current).collect()
 }
@@ -88,11 +93,12 @@ impl VersionRow {
             state: state(snapshot),
             owned: snapshot.owned,
             shown: was_shown(snapshot),
+            is_marker: snapshot.kind.is_marker(),
         }
     }
 
     async fn fill(mut self, client: &Client) -> Result<Self, ClientError> {
-        if self.attributes.is_none() {
+        if self.attributes.is_none() && !self.is_marker {
             self.attributes = match client.stat(self.inode).await {
                 Ok(attributes) => Some(attributes),
                 Err(error) if error.is_not_found() => None,
@@ -102,11 +108,19 @@ impl VersionRow {
         Ok(self)
     }
 
+    fn kind(&self) -> &'static str {
+        if self.is_marker {
+            "marker"
+        } else {
+            show_kind(self.inode.kind(), 0)
+        }
+    }
+
     fn as_json(&self) -> Value {
         json!({
             "created_ms": self.created.0,
             "removed_ms": self.removed.map(|time| time.0),
-            "kind": show_kind(self.inode.kind(), 0),
+            "kind": self.kind(),
             "size": self.attributes.map(|attributes| attributes.size),
             "inode": self.inode.to_string(),
             "owned": self.owned,
@@ -126,8 +140,8 @@ fn as_lines(rows: &[VersionRow]) -> Vec<String> {
         vec![
             show_log_ms(row.created),
             row.removed.map_or("-".to_owned(), show_log_ms),
-            show_kind(row.inode.kind(), 0).to_owned(),
-            size.unwrap_or("gone".to_owned()),
+            row.kind().to_owned(),
+            size.unwrap_or(if row.is_marker { "-" } else { "gone" }.to_owned()),
             row.inode.to_string(),
             row.state.to_owned(),
         ]
@@ -148,7 +162,7 @@ fn as_lines(rows: &[VersionRow]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::SnapshotKey;
+    use eggs_proto::shard::{SnapshotKey, SnapshotKind};
     use eggs_proto::{InodeKind, Name, NameHash, ShardId};
 
     use super::*;
@@ -167,6 +181,7 @@ mod tests {
             owned: true,
             collecting: true,
             reference: None,
+            kind: SnapshotKind::Version,
         };
         let row = VersionRow::old(&snapshot);
         let shown = as_lines(std::slice::from_ref(&row)).remove(1);
@@ -182,5 +197,18 @@ mod tests {
             (&Value::Null, &true.into())
         );
         assert_eq!(json["collecting"], true);
+        let of_kind = |kind, owned| {
+            let row = VersionRow::old(&Snapshot {
+                kind,
+                owned,
+                collecting: false,
+                ..snapshot.clone()
+            });
+            (row.kind(), row.state)
+        };
+        let marker = of_kind(SnapshotKind::NullMarker, false);
+        assert_eq!(marker, ("marker", "delete marker"));
+        let discarded = of_kind(SnapshotKind::Discarded, true);
+        assert_eq!(discarded, ("file", "discarded"));
     }
 }

@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 
 use eggs_client::was_shown;
 use eggs_proto::LIST_ENTRIES_MAX;
-use eggs_proto::shard::Snapshot;
+use eggs_proto::shard::{Snapshot, SnapshotKind};
 use serde_json::{Value, json};
 
 use crate::context::{VerbContext, show, show_name};
@@ -45,6 +45,8 @@ pub(crate) async fn run(context: &VerbContext, path: &OsStr) -> Result<ExitStatu
 pub(super) fn state(snapshot: &Snapshot) -> &'static str {
     match (snapshot.collecting, snapshot.owned) {
         (true, _) => "being collected",
+        (false, _) if snapshot.kind.is_marker() => "delete marker",
+        (false, true) if snapshot.kind == SnapshotKind::Discarded => "discarded",
         (false, true) if !was_shown(snapshot) => "kept, never shown",
         (false, true) => "kept",
         (false, false) => "moved away",

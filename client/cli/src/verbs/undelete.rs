@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 use std::time::SystemTime;
 
-use eggs_client::{ClientError, Intent, TreeOptions, Undeleted, Versions};
+use eggs_client::{ClientError, Intent, PathVersions, TreeOptions, Undeleted, Versions};
 use eggs_proto::shard::{Replace, Snapshot};
 use eggs_proto::{InodeId, Name, Time};
 use serde_json::{Value, json};
@@ -64,8 +64,9 @@ pub(crate) async fn run(
     let now = SystemTime::now();
     let since = options.deleted_after.map(|when| when.time(now));
     let at = options.version.map(|when| when.time(now));
-    let versions = context.client.versions(path.as_bytes()).await;
-    let versions = versions.map_err(failed)?;
+    let places = context.client.path_history(path.as_bytes()).await;
+    let places = places.map_err(failed)?;
+    let versions = &places.first().expect("the list is never empty").versions;
     let mut job = UndeleteJob {
         format: context.format,
         intent: options.intent,
@@ -74,11 +75,11 @@ pub(crate) async fn run(
         done: 0,
         failed: None,
     };
-    let below = match tree(&versions, &options) {
+    let below = match tree(versions, &options) {
         Some(dir) => Some((dir, show(path))),
         None => {
-            let version = choose(&versions, at, since);
-            let version = version.ok_or_else(|| nothing(path, &versions))?;
+            let chosen = choose_among(&places, at, since);
+            let (place, version) = chosen.ok_or_else(|| nothing(path, versions))?;
             let name = match &options.name {
                 Some(name) => Name::new(name.as_bytes()).map_err(|bad| failed(bad.into()))?,
                 None => versions.entry.name.clone(),
@@ -87,8 +88,9 @@ pub(crate) async fn run(
             let outcome = match options.intent {
                 Intent::Plan => Ok(()),
                 Intent::Do => {
-                    let (client, dir) = (&context.client, versions.entry.dir);
-                    client.undelete(dir, version, &name, options.replace).await
+                    let client = &context.client;
+                    let restored = client.undelete_path(place, version, &name, options.replace);
+                    restored.await.map(drop)
                 }
             };
             let back = outcome.is_ok();
@@ -122,6 +124,17 @@ fn tree(versions: &Versions, options: &UndeleteOptions) -> Option<InodeId> {
     let current = versions.current?.inode;
     let meant = only_below && options.depth == UndeleteDepth::Tree && current.is_directory();
     meant.then_some(current)
+}
+
+/// Chooses among the current and the former directories of the path: the last removal wins.
+fn choose_among(
+    places: &[PathVersions],
+    at: Option<Time>,
+    since: Option<Time>,
+) -> Option<(&PathVersions, &Snapshot)> {
+    let oldest_first = places.iter().rev();
+    let each = oldest_first.filter_map(|it| Some((it, choose(&it.versions, at, since)?)));
+    each.max_by_key(|(_, version)| version.removed)
 }
 
 /// Chooses the version to restore. Without a time, it is the one that was removed last.
@@ -261,7 +274,7 @@ fn clean(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use eggs_client::OldEntry;
-    use eggs_proto::shard::{Dentry, SnapshotKey};
+    use eggs_proto::shard::{Dentry, SnapshotKey, SnapshotKind};
     use eggs_proto::{InodeKind, NameHash, ShardId};
 
     use super::*;
@@ -281,6 +294,7 @@ mod tests {
             owned: true,
             collecting: false,
             reference: None,
+            kind: SnapshotKind::Version,
         };
         Versions {
             entry: OldEntry {
@@ -323,6 +337,25 @@ mod tests {
         assert_eq!(chosen(&all, None, None), Some(1));
         assert_eq!(chosen(&all, Some(7), None), Some(7));
         assert_eq!(chosen(&all, Some(8), None), Some(1));
+    }
+
+    #[test]
+    fn the_last_removal_in_any_former_directory_comes_back() {
+        let places = [&[][..], &[(20, 30)], &[(1, 5)]].map(|old| PathVersions {
+            way: Vec::new(),
+            versions: versions(old, None),
+        });
+        let removed = |at| choose_among(&places, at, None).map(|(_, old)| old.removed.0);
+        assert_eq!(removed(None), Some(30));
+        assert_eq!(removed(Some(Time(2))), Some(5));
+    }
+
+    #[test]
+    fn a_marker_is_never_chosen() {
+        let mut all = versions(&[(1, 5), (5, 5)], None);
+        (all.old[1].kind, all.old[1].owned) = (SnapshotKind::Marker, false);
+        assert_eq!(chosen(&all, None, None), Some(1));
+        assert_eq!(all.set_aside_at(Time(5)), None);
     }
 
     #[test]

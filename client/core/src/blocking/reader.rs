@@ -38,6 +38,17 @@ impl BlockingClient {
         Ok(BlockingReader::new(self, reader))
     }
 
+    /// Opens the content that another reader has, also after a rename or a replacement. Sends no
+    /// request. Reads fail once the collector has erased that version.
+    pub fn reopen(
+        &self,
+        file: InodeId,
+        content: ContentStamp,
+    ) -> Result<BlockingReader, BlockingError> {
+        let reader = self.connection()?.client.reader(file, None, content);
+        Ok(BlockingReader::new(self, reader))
+    }
+
     /// Opens many files, 64 at a time. Stops at the first error, and returns the index of its file.
     pub fn open_many<P: AsRef<[u8]>>(
         &self,
@@ -86,6 +97,11 @@ impl BlockingReader {
     /// The file.
     pub const fn inode(&self) -> InodeId {
         self.inode
+    }
+
+    /// Identifies the bytes that this reader returns, for [`BlockingClient::reopen`].
+    pub const fn content(&self) -> ContentStamp {
+        self.content
     }
 
     /// Reads at an offset. Returns the number of bytes, which is less than requested only at the

@@ -264,6 +264,18 @@ impl BlockingWriter {
         appended
     }
 
+    /// Reads back what was appended. Returns the number of bytes, which is less than requested only
+    /// at the end. Fails with `Unsupported` for [`OpenMode::Append`].
+    pub fn read_at(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, BlockingError> {
+        let connection = self.client.connection()?;
+        let bytes = match open_writer(&mut self.writer)? {
+            WrittenFile::New(writer, _) => connection.wait(writer.read_at(offset, into.len()))?,
+            WrittenFile::Growing(_) => return Err(ClientError::from(Refusal::Unsupported).into()),
+        };
+        into[..bytes.len()].copy_from_slice(&bytes);
+        Ok(bytes.len())
+    }
+
     /// Uploads the rest, and makes the complete file visible to all clients.
     pub fn publish(mut self) -> Result<InodeId, BlockingError> {
         let connection = self.client.connection()?;

@@ -15,9 +15,9 @@ use std::time::Duration;
 use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    AddName, CreateFile, CreateSymlink, Dentry, EndDraft, LeaseRequest, NewDentry, Publish,
-    PublishTarget, RenameDentry, ShardCall, ShardChange, ShardReply, ShardRequest, Touched,
-    UndeleteFile, UnlinkFile,
+    AddName, CreateFile, CreateSymlink, Dentry, DiscardVersion, EndDraft, LeaseRequest,
+    MarkDeleted, NewDentry, Publish, PublishTarget, RenameDentry, ShardCall, ShardChange,
+    ShardReply, ShardRequest, Touched, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{Attributes, InodeId, Name, Time};
 use parking_lot::Mutex;
@@ -124,6 +124,10 @@ impl PendingChange<'_> {
     ) {
         match answer {
             _ if self.gone == RemovedDirectory::Any => {} // the drop below clears the whole cache
+            // The reply names the marker, which is not what the name stands for.
+            Ok(_) if matches!(change, ShardChange::MarkDeleted(_)) => {
+                self.end(|_| NameState::Unknown, None);
+            }
             Ok(ShardReply::Linked(NewDentry { inode, created })) => {
                 let stands = NameState::Inode(*inode, *created);
                 self.end(|_| stands, Some(*created));
@@ -172,6 +176,8 @@ fn names(change: &ShardChange) -> Vec<Name> {
         | ShardChange::Symlink(CreateSymlink { name, .. })
         | ShardChange::Unlink(UnlinkFile { name, .. })
         | ShardChange::AddName(AddName { name, .. })
+        | ShardChange::MarkDeleted(MarkDeleted { name, .. })
+        | ShardChange::DiscardVersion(DiscardVersion { name, .. })
         | ShardChange::Undelete(UndeleteFile { name, .. }) => vec![name.clone()],
         ShardChange::Rename(RenameDentry { source, target, .. }) => {
             vec![source.clone(), target.clone()]

@@ -11,8 +11,8 @@ use crate::raw::shard::unexpected;
 const VERSIONS_MAX: usize = 1 << 16;
 
 impl Client {
-    /// Returns the old versions of a name, in the order of their removal. The directory itself may
-    /// be removed.
+    /// Returns the old versions of a name, in the order of their removal. A delete marker follows
+    /// the file that it has deleted. The directory itself may be removed.
     ///
     /// If there are more than 65,536 versions, it returns about that many, the oldest ones.
     pub async fn history(&self, dir: InodeId, name: &Name) -> Result<Vec<Snapshot>, ClientError> {
@@ -54,7 +54,8 @@ pub(crate) fn is_kept(version: &Snapshot) -> bool {
     version.owned && !version.collecting
 }
 
-/// Returns false for a draft that was set aside, such as the file of a killed writer.
+/// Returns false for a draft that was set aside, such as the file of a killed writer, and for a
+/// delete marker.
 pub fn was_shown(version: &Snapshot) -> bool {
     version.key.created != version.removed
 }

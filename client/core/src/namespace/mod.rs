@@ -12,12 +12,15 @@ mod policy;
 mod quota;
 mod rename;
 mod snapshots;
+mod sorted_listing;
 mod statistics;
 mod symlink;
 mod tree;
 mod undelete;
+mod undelete_path;
 mod undelete_tree;
 mod unlink;
+mod versioning;
 mod walk_tree;
 mod xattr;
 

@@ -49,7 +49,8 @@ impl Versions {
 
     /// Returns the draft that was set aside at exactly this time.
     pub fn set_aside_at(&self, time: Time) -> Option<&Snapshot> {
-        let mut drafts = self.old.iter().filter(|old| !was_shown(old));
+        let is_draft = |old: &&Snapshot| !was_shown(old) && !old.kind.is_marker();
+        let mut drafts = self.old.iter().filter(is_draft);
         drafts.find(|draft| draft.removed == time)
     }
 
@@ -131,7 +132,11 @@ impl Client {
         self.name_versions(dir, last).await
     }
 
-    async fn name_versions(&self, dir: InodeId, name: Name) -> Result<Versions, ClientError> {
+    pub(super) async fn name_versions(
+        &self,
+        dir: InodeId,
+        name: Name,
+    ) -> Result<Versions, ClientError> {
         let query = ShardQuery::Lookup {
             dir,
             name: name.clone(),

@@ -13,6 +13,7 @@ pub(super) fn subject(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::Snapshots { dir, .. }
         | ShardQuery::Walk { dir, .. }
         | ShardQuery::Tree { dir } => Some(*dir),
+        ShardQuery::ListSorted(listing) => Some(listing.dir),
         ShardQuery::Stat { inode }
         | ShardQuery::ReadLink { inode }
         | ShardQuery::GetXattr { inode, .. }

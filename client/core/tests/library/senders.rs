@@ -53,6 +53,8 @@ const CHANGES: &[(&str, Sender)] = &[
     ("SettleDirectory", Library("fsck/repair.rs")),
     ("CreateWithExtent", Library("write/transient.rs")),
     ("Undelete", Library("namespace/undelete.rs")),
+    ("MarkDeleted", Library("namespace/versioning.rs")),
+    ("DiscardVersion", Library("namespace/versioning.rs")),
     ("ReviveDirectory", COORDINATOR),
     ("LockVersion", COORDINATOR),
     ("RestoreDentry", COORDINATOR),
@@ -108,6 +110,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("TestLock", Library("namespace/locks.rs")),
     ("Owners", Library("damage/search.rs")),
     ("DirectoryAtLevel", Library("namespace/directory.rs")),
+    ("ListSorted", Library("namespace/sorted_listing.rs")),
 ];
 
 /// Each kind of change with the type of its request.

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError, FollowLast, Intent, TreeOptions};
-use eggs_proto::shard::Replace;
-use eggs_proto::{InodeId, Name, Policy, Refusal, StripePolicy, Time};
+use eggs_proto::shard::{DiscardVersion, MarkDeleted, MarkerKind, Replace};
+use eggs_proto::{InodeId, LevelRange, Name, Policy, Refusal, StripePolicy, Time};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put};
 use crate::shards::now;
@@ -163,4 +163,74 @@ async fn what_is_in_the_way_is_reported_and_the_rest_comes_back() {
     let gone = client.undelete(ROOT, old, &c, Replace::Never);
     let refused = ClientError::Refused(Refusal::NoSnapshot);
     assert_eq!(gone.await.unwrap_err(), refused);
+}
+
+/// Restores the only old version of a path.
+async fn undelete_path(client: &Client, path: &str) -> Result<InodeId, ClientError> {
+    let places = client.path_history(path).await.unwrap();
+    let place = places.iter().find(|it| !it.versions.old.is_empty());
+    let place = place.unwrap();
+    let (version, name) = (&place.versions.old[0], &place.versions.entry.name);
+    let restored = client.undelete_path(place, version, name, Replace::Never);
+    restored.await
+}
+
+#[tokio::test]
+async fn a_file_comes_back_from_the_former_directories_of_its_path() {
+    let cluster = Cluster::start();
+    let client = cluster.client().await;
+    let a = client.make_directory(ROOT, &name("a"), NEW).await.unwrap();
+    let b = client.make_directory(a, &name("b"), NEW).await.unwrap();
+    let content = noise(50_000, 1);
+    let first = put(&client, b, "first", b"1").await.inode;
+    let second = put(&client, b, "second", &content).await.inode;
+    let mtime = client.stat(second).await.unwrap().mtime;
+    remove_tree(&client, ROOT, &name("a")).await;
+
+    // The names on the way are free, so the directories come back with the file.
+    assert_eq!(undelete_path(&client, "/a/b/first").await, Ok(first));
+    let found = client.resolve("/a/b/first", FollowLast::No).await.unwrap();
+    assert_eq!((found.parent, found.inode), (b, first));
+    assert_eq!(client.list(b, None, 10).await.unwrap().entries.len(), 1);
+
+    // Another directory has taken the name `a`, so it gets a copy.
+    remove_tree(&client, ROOT, &name("a")).await;
+    let new = client.make_directory(ROOT, &name("a"), NEW).await.unwrap();
+    let copy = undelete_path(&client, "/a/b/second").await.unwrap();
+    assert_eq!(client.lookup(ROOT, &name("a")).await.unwrap().inode, new);
+    let found = client.resolve("/a/b/second", FollowLast::No).await.unwrap();
+    assert_eq!((found.inode, found.attributes.mtime), (copy, mtime));
+    assert!(get(&client, copy).await == content);
+    let again = undelete_path(&client, "/a/b/second").await;
+    assert_eq!(again, Err(Refusal::Exists.into()));
+    let places = client.path_history("/a/b/first").await.unwrap();
+    let counts = places.iter().map(|place| place.versions.old.len());
+    assert_eq!(counts.collect::<Vec<_>>(), [0, 1]);
+}
+
+#[tokio::test]
+async fn a_marker_hides_a_file_until_it_is_discarded() {
+    let cluster = Cluster::start();
+    cluster.world.shards.map.lock().level = LevelRange::SUPPORTED.newest;
+    let client = cluster.client().await;
+    let (dir, f) = (ROOT, name("f"));
+    let file = put(&client, dir, "f", b"x").await.inode;
+    let mark = MarkDeleted {
+        dir,
+        name: f.clone(),
+        expected: Some(file),
+        kind: MarkerKind::Numbered,
+    };
+    let marker = client.mark_deleted(mark).await.unwrap().inode;
+    assert!(client.lookup(dir, &f).await.unwrap_err().is_not_found());
+    let history = client.history(dir, &f).await.unwrap();
+    assert!(history.iter().map(|old| old.inode).eq([file, marker]));
+    let discard = DiscardVersion {
+        dir,
+        name: f.clone(),
+        inode: marker,
+        since: Time(0),
+    };
+    client.discard_version(discard).await.unwrap();
+    assert_eq!(client.lookup(dir, &f).await.unwrap().inode, file);
 }

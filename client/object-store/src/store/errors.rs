@@ -20,6 +20,8 @@ pub(super) fn store_error(error: ObjectError) -> Error {
             cause: ClientError::Unauthorized { .. },
         } => Error::Unauthenticated { path, source },
         ObjectError::InTheWay { .. }
+        | ObjectError::Contended { .. }
+        | ObjectError::NoTree { .. }
         | ObjectError::BadKey { .. }
         | ObjectError::NoUpload { .. }
         | ObjectError::NoPart { .. }

@@ -34,17 +34,16 @@ impl EggsStore {
             Some(range) => range_of(location, &range, meta.size)?,
             None => whole,
         };
-        let (payload, attributes) = if options.head {
-            let attributes = self.tree.properties(&object).await.map_err(store_error)?;
-            (stream::empty().boxed(), attributes)
-        } else {
-            let both = try_join(self.tree.read(&object), self.tree.properties(&object));
-            let (reader, attributes) = both.await.map_err(store_error)?;
-            let failed = failed(&key);
-            let bytes = reader.stream(range.clone());
-            let bytes = bytes.map_err(move |error| store_error(failed(error)));
-            (bytes.boxed(), attributes)
+        let bytes = async {
+            match options.head {
+                true => Ok(stream::empty().boxed()),
+                false => self.tree.stream(&object, range.clone()).await,
+            }
         };
+        let mut described = object.clone();
+        let both = try_join(bytes, self.tree.describe(&mut described));
+        let (bytes, properties) = both.await.map_err(store_error)?;
+        let (payload, attributes) = (bytes.map_err(store_error).boxed(), properties.attributes);
         Ok(result(payload, meta, range, attributes))
     }
 

@@ -103,7 +103,7 @@ impl MultipartUpload for UploadInOrder {
 
     async fn complete(&mut self) -> Result<PutResult> {
         self.shared.write_to(self.len).await?;
-        let writer = self.shared.take().await?;
+        let mut writer = self.shared.take().await?;
         let written = writer.finish(PutCondition::Always).await;
         written
             .map(|object| put_result(&object))

@@ -4,11 +4,11 @@ use async_trait::async_trait;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
-use object_store::{Error, Extensions, ListResult, ObjectMeta, Result};
+use object_store::{Extensions, ListResult, ObjectMeta, Result};
 
 use super::errors::store_error;
 use super::{EggsStore, meta_of};
-use crate::{KeyEntry, KeyListing, KeyWalk, PrefixMode};
+use crate::{KeyEntry, KeyListing, KeyWalk};
 
 /// Most entries of a page, as in S3.
 const PAGE_MAX: usize = 1000;
@@ -16,7 +16,7 @@ const PAGE_MAX: usize = 1000;
 /// Where a listing is.
 enum ListProgress {
     Beginning(EggsStore, String, String),
-    Walking(KeyWalk),
+    Walking(Box<KeyWalk>),
 }
 
 impl EggsStore {
@@ -33,9 +33,10 @@ impl EggsStore {
                     let listing = KeyListing {
                         prefix: &prefix,
                         after: &after,
-                        mode: PrefixMode::Open,
+                        delimiter: "",
+                        wanted: PAGE_MAX,
                     };
-                    store.tree.list(listing).await.map_err(store_error)?
+                    Box::new(store.tree.list(listing).await.map_err(store_error)?)
                 }
             };
             while let Some(entry) = walk.next().await.map_err(store_error)? {
@@ -54,7 +55,8 @@ impl EggsStore {
         let listing = KeyListing {
             prefix: &directory(prefix),
             after: "",
-            mode: PrefixMode::Rolled,
+            delimiter: "/",
+            wanted: PAGE_MAX,
         };
         let mut walk = self.tree.list(listing).await.map_err(store_error)?;
         let mut listed = empty_list();
@@ -73,21 +75,14 @@ impl PaginatedListStore for EggsStore {
         prefix: Option<&str>,
         options: PaginatedListOptions,
     ) -> Result<PaginatedListResult> {
-        let mode = match options.delimiter.as_deref() {
-            None => PrefixMode::Open,
-            Some("/") => PrefixMode::Rolled,
-            Some(other) => {
-                let source = format!("a delimiter other than '/': '{other}'").into();
-                return Err(Error::NotSupported { source });
-            }
-        };
+        let room = options.max_keys.unwrap_or(PAGE_MAX).min(PAGE_MAX);
         let after = options.page_token.or(options.offset);
         let listing = KeyListing {
             prefix: prefix.unwrap_or_default(),
             after: after.as_deref().unwrap_or_default(),
-            mode,
+            delimiter: options.delimiter.as_deref().unwrap_or_default(),
+            wanted: room + 1,
         };
-        let room = options.max_keys.unwrap_or(PAGE_MAX).min(PAGE_MAX);
         let mut walk = self.tree.list(listing).await.map_err(store_error)?;
         let (mut result, mut last, mut count) = (empty_list(), None, 0);
         while let Some(entry) = walk.next().await.map_err(store_error)? {
@@ -125,6 +120,7 @@ fn empty_list() -> ListResult {
 fn add(listed: &mut ListResult, entry: &KeyEntry) {
     match entry {
         KeyEntry::Object(object) => listed.objects.extend(meta_of(object)),
+        KeyEntry::History(_) => {} // only listings of versions have them
         KeyEntry::Prefix(prefix) => {
             let prefix = Path::parse(prefix).ok();
             listed.common_prefixes.extend(prefix);

@@ -23,9 +23,7 @@ use object_store::{
     RenameOptions, RenameTargetMode, Result, UpdateVersion,
 };
 
-use crate::{
-    CopyProperties, FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, PutCondition,
-};
+use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, PutCondition};
 use errors::store_error;
 
 /// Objects deleted at the same time.
@@ -78,7 +76,7 @@ impl ObjectStore for EggsStore {
             PutMode::Update(expected) => PutCondition::Is(expected_version(location, &expected)?),
         };
         let key = key_of(location)?;
-        let writer = self.tree.begin(&key, &options.attributes).await;
+        let writer = self.tree.begin(&key, &options.attributes.into()).await;
         let mut writer = writer.map_err(store_error)?;
         for bytes in &payload {
             writer.write(bytes).await.map_err(store_error)?;
@@ -95,7 +93,7 @@ impl ObjectStore for EggsStore {
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         let key = key_of(location)?;
-        let writer = self.tree.begin(&key, &options.attributes).await;
+        let writer = self.tree.begin(&key, &options.attributes.into()).await;
         let writer = writer.map_err(store_error)?;
         Ok(Box::new(in_order::UploadInOrder::new(writer)))
     }
@@ -148,9 +146,7 @@ impl ObjectStore for EggsStore {
         };
         let (from, to) = (key_of(from)?, key_of(to)?);
         let original = self.tree.find(&from).await.map_err(store_error)?;
-        let copied = self
-            .tree
-            .copy(&original, &to, condition, CopyProperties::Kept);
+        let copied = self.tree.copy(original, &to, condition);
         copied.await.map(drop).map_err(store_error)
     }
 
@@ -188,8 +184,12 @@ fn put_result(object: &FoundObject) -> PutResult {
     }
 }
 
-/// `None` if the key is no path as the trait has them, because it holds control characters.
+/// `None` if the key is no path as the trait has them, because it holds control characters or
+/// stands for a directory.
 fn meta_of(object: &FoundObject) -> Option<ObjectMeta> {
+    if object.inode.is_directory() {
+        return None;
+    }
     let FileTime(modified) = object.modified;
     Some(ObjectMeta {
         location: Path::parse(&object.key).ok()?,

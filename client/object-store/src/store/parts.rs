@@ -7,7 +7,7 @@ use object_store::{MultipartId, PutMultipartOptions, PutPayload, PutResult, Resu
 
 use super::errors::store_error;
 use super::{EggsStore, key_of, put_result};
-use crate::{ObjectError, ObjectKey, PutCondition, UploadId, UploadedPart};
+use crate::{ObjectError, ObjectKey, PutCondition, UploadId};
 
 #[async_trait]
 impl MultipartStore for EggsStore {
@@ -22,7 +22,8 @@ impl MultipartStore for EggsStore {
         options: PutMultipartOptions,
     ) -> Result<MultipartId> {
         let key = key_of(path)?;
-        let upload = self.tree.begin_upload(&key, &options.attributes).await;
+        let properties = options.attributes.into();
+        let upload = self.tree.begin_upload(&key, &properties, None).await;
         upload.map(|id| id.to_string()).map_err(store_error)
     }
 
@@ -35,10 +36,11 @@ impl MultipartStore for EggsStore {
     ) -> Result<PartId> {
         let key = key_of(path)?;
         let id = id_of(&key, id)?;
-        let part = self.tree.begin_part(&key, id, number_of(index)).await;
+        let upload = self.tree.upload(&key, id).await.map_err(store_error)?;
+        let part = upload.begin_part(number_of(index)).await;
         let mut part = part.map_err(store_error)?;
         for bytes in &payload {
-            part.write(bytes).await.map_err(store_error)?;
+            part.content.write(bytes).await.map_err(store_error)?;
         }
         let part = part.finish().await.map_err(store_error)?;
         Ok(PartId {
@@ -54,26 +56,33 @@ impl MultipartStore for EggsStore {
     ) -> Result<PutResult> {
         let key = key_of(path)?;
         let id = id_of(&key, id)?;
-        let parts = parts.iter().enumerate().map(|(index, part)| {
-            let number = number_of(index);
-            let version = part.content_id.parse().map_err(|_| ObjectError::NoPart {
-                key: key.to_string(),
-                number,
-            })?;
-            Ok(UploadedPart { number, version })
-        });
-        let parts = parts.collect::<Result<Vec<_>, _>>().map_err(store_error)?;
-        let completed = self
-            .tree
-            .complete_upload(&key, id, &parts, PutCondition::Always);
-        let object = completed.await.map_err(store_error)?;
+        let complete = async {
+            let upload = self.tree.upload(&key, id).await?;
+            let mut stored = upload.parts().await?;
+            let parts = parts.iter().enumerate().map(|(index, named)| {
+                let number = number_of(index);
+                let part = stored.remove(&number);
+                let part = part.filter(|part| part.version.to_string() == named.content_id);
+                part.ok_or_else(|| ObjectError::NoPart {
+                    key: key.to_string(),
+                    number,
+                })
+            });
+            let parts = parts.collect::<Result<Vec<_>, _>>()?;
+            let mut writer = upload.assemble(&parts).await?;
+            let object = writer.finish(PutCondition::Always).await?;
+            upload.clean_up().await;
+            Ok(object)
+        };
+        let object = complete.await.map_err(store_error)?;
         Ok(put_result(&object))
     }
 
     async fn abort_multipart(&self, path: &Path, id: &MultipartId) -> Result<()> {
         let key = key_of(path)?;
         let id = id_of(&key, id)?;
-        self.tree.abort_upload(&key, id).await.map_err(store_error)
+        let upload = self.tree.upload(&key, id).await.map_err(store_error)?;
+        upload.abort().await.map_err(store_error)
     }
 }
 

@@ -5,18 +5,20 @@
 //! together from them shares their extents, and no byte is stored twice if parts are a multiple of
 //! 4 KiB, as those of all clients are.
 
-mod complete;
+mod listing;
+mod open_upload;
 mod part_writer;
 mod spool;
 
 use std::fmt;
 use std::str::FromStr;
 
-use eggs_proto::{Name, ShardId, Time};
+use eggs_proto::{Name, ShardId, Time, Xattr};
 use serde::{Deserialize, Serialize};
 
-use crate::{ObjectError, ObjectKey, ObjectVersion};
+use crate::{ChecksumMethod, ObjectError, ObjectKey};
 
+pub use open_upload::OpenUpload;
 pub use part_writer::PartWriter;
 pub(crate) use spool::SpoolDirectories;
 
@@ -24,16 +26,16 @@ pub(crate) use spool::SpoolDirectories;
 pub const PART_NUMBER_MAX: u32 = 10_000;
 
 /// Names an upload. Every client of the tree that knows it may add parts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UploadId {
     /// Where its parts are.
     shard: ShardId,
     random: u128,
 }
 
-/// An upload that is neither completed nor given up.
+/// An upload that is neither completed nor given up, as a listing shows it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct OpenUpload {
+pub struct ListedUpload {
     /// The key of its object.
     pub key: String,
     /// The upload.
@@ -42,23 +44,15 @@ pub struct OpenUpload {
     pub began: Time,
 }
 
-/// A part of an upload.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UploadedPart {
-    /// Its place, from 1 to [`PART_NUMBER_MAX`].
-    pub number: u32,
-    /// Its content.
-    pub version: ObjectVersion,
-}
-
 /// What an upload is going to be: the content of the file that has its name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct UploadIntent {
     /// The directory of the tree, as a number.
     tree: u64,
     key: String,
-    /// Extended attributes.
-    xattrs: Vec<(String, String)>,
+    /// The properties of the object.
+    xattrs: Vec<Xattr>,
+    checksum: Option<ChecksumMethod>,
 }
 
 impl UploadId {

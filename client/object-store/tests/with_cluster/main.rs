@@ -37,6 +37,7 @@ async fn an_object_store_on_a_cluster() {
     let client = cluster.client().await;
     suite::the_suite_of_the_trait_passes(&client).await;
     own::an_empty_directory_is_none(&client).await;
+    own::a_writer_outlives_its_directory(&client).await;
     own::listings_are_in_order(&client).await;
     own::of_two_writers_one_wins(&client).await;
     own::symlinks_lead_nowhere(&client).await;

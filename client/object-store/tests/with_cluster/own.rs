@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use eggs_client::{Client, CommitTarget, ReplacedContent};
-use eggs_object_store::{ObjectError, ObjectKey, PutCondition, UploadedPart};
+use eggs_object_store::{ObjectError, ObjectKey, ObjectProperties, PutCondition};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{KeepOld, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Name};
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{
-    Attributes, Error, GetOptions, ObjectMeta, ObjectStore as _, ObjectStoreExt as _, PutMode,
-    UpdateVersion,
+    Error, GetOptions, ObjectMeta, ObjectStore as _, ObjectStoreExt as _, PutMode, UpdateVersion,
 };
 
 use crate::{NEW, store};
@@ -135,15 +134,17 @@ pub async fn parts_become_extents(client: &Client) {
     let store = store(client, "parts").await;
     let tree = store.tree();
     let key = ObjectKey::new("deep/er/object").unwrap();
-    let id = tree.begin_upload(&key, &Attributes::new()).await.unwrap();
-    let mut parts: Vec<UploadedPart> = Vec::new();
+    let none = ObjectProperties::default();
+    let id = tree.begin_upload(&key, &none, None).await.unwrap();
+    let upload = tree.upload(&key, id).await.unwrap();
+    let mut parts = Vec::new();
     for number in 1..=3 {
-        let mut part = tree.begin_part(&key, id, number).await.unwrap();
-        part.write(&vec![number as u8; PART]).await.unwrap();
+        let mut part = upload.begin_part(number).await.unwrap();
+        part.content.write(&vec![number as u8; PART]).await.unwrap();
         parts.push(part.finish().await.unwrap());
     }
     assert!(keys(&store).await.is_empty(), "parts are not shown");
-    assert_eq!(tree.parts(&key, id).await.unwrap().len(), 3);
+    assert_eq!(upload.parts().await.unwrap().len(), 3);
     let blocks = |file: InodeId| async move {
         let query = ShardQuery::Extents {
             file,
@@ -168,17 +169,11 @@ pub async fn parts_become_extents(client: &Client) {
         stored.extend(blocks(part.version.id).await);
     }
     let other = ObjectKey::new("other").unwrap();
-    let stolen = tree
-        .complete_upload(&other, id, &parts, PutCondition::Always)
-        .await;
-    assert!(
-        matches!(stolen, Err(ObjectError::NoUpload { .. })),
-        "{stolen:?}"
-    );
-    let object = tree
-        .complete_upload(&key, id, &parts, PutCondition::Absent)
-        .await
-        .unwrap();
+    let stolen = tree.upload(&other, id).await;
+    assert!(matches!(stolen, Err(ObjectError::NoUpload { .. })));
+    let mut writer = upload.assemble(&parts).await.unwrap();
+    let object = writer.finish(PutCondition::Absent).await.unwrap();
+    upload.clean_up().await;
     assert_eq!(blocks(object.inode).await, stored);
     let whole = store
         .get(&Path::from("deep/er/object"))
@@ -193,11 +188,27 @@ pub async fn parts_become_extents(client: &Client) {
             .iter()
             .all(|byte| *byte == part as u8 + 1)
     }));
-    let gone = tree.abort_upload(&key, id).await;
-    assert!(
-        matches!(gone, Err(ObjectError::NoUpload { .. })),
-        "{gone:?}"
-    );
+    let gone = tree.upload(&key, id).await;
+    assert!(matches!(gone, Err(ObjectError::NoUpload { .. })));
+}
+
+/// The last object of a directory is deleted while another one is being written there.
+pub async fn a_writer_outlives_its_directory(client: &Client) {
+    let store = store(client, "pruned").await;
+    let (tree, first) = (store.tree(), Path::from("a/b/first"));
+    store.put(&first, "1".into()).await.unwrap();
+    let key = ObjectKey::new("a/b/second").unwrap();
+    let mut writer = tree
+        .begin(&key, &ObjectProperties::default())
+        .await
+        .unwrap();
+    let content = vec![7; 9 << 20];
+    writer.write(&content).await.unwrap();
+    store.delete(&first).await.unwrap();
+    assert_eq!(client.stat(tree.root()).await.unwrap().size, 0);
+    writer.finish(PutCondition::Absent).await.unwrap();
+    let second = store.get(&Path::from("a/b/second")).await.unwrap();
+    assert!(second.bytes().await.unwrap() == content);
 }
 
 /// What is being written on the shard of a directory, by its note.
@@ -219,7 +230,8 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
     let store = store(client, "dropped").await;
     let tree = store.tree();
     let key = ObjectKey::new("object").unwrap();
-    let mut writer = tree.begin(&key, &Attributes::new()).await.unwrap();
+    let none = ObjectProperties::default();
+    let mut writer = tree.begin(&key, &none).await.unwrap();
     writer.write(&vec![1; 30 << 20]).await.unwrap();
     let wait_until = async |expected| {
         let note = "object".to_owned();
@@ -229,9 +241,10 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
     };
     wait_until(true).await;
     drop(writer);
-    let id = tree.begin_upload(&key, &Attributes::new()).await.unwrap();
-    let mut part = tree.begin_part(&key, id, 1).await.unwrap();
-    part.write(b"part").await.unwrap();
+    let id = tree.begin_upload(&key, &none, None).await.unwrap();
+    let upload = tree.upload(&key, id).await.unwrap();
+    let mut part = upload.begin_part(1).await.unwrap();
+    part.content.write(b"part").await.unwrap();
     part.finish().await.unwrap();
     assert_eq!(tree.expire_uploads(eggs_proto::Time(0)).await.unwrap(), 0);
     assert_eq!(
@@ -241,7 +254,7 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
         2
     );
     assert!(matches!(
-        tree.parts(&key, id).await,
+        tree.upload(&key, id).await,
         Err(ObjectError::NoUpload { .. })
     ));
     assert!(keys(&store).await.is_empty());

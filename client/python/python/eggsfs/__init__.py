@@ -8,8 +8,9 @@
 'hello'
 """
 
-from ._files import FileReader, FileWriter, TextWriter
 from ._filesystem import DirEntry, FileSystem, connect
+from ._readers import FileReader, TextReader
+from ._writers import FileWriter, TextWriter
 
-__all__ = ["DirEntry", "FileReader", "FileSystem", "FileWriter", "TextWriter", "connect"]
+__all__ = ["DirEntry", "FileReader", "FileSystem", "FileWriter", "TextReader", "TextWriter", "connect"]
 __version__ = "0.2.0"

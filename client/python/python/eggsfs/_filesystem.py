@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import io
+import functools
 import os
 import stat
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, overload
 
 from . import _native
-from ._files import BUFFER_BYTES, FileReader, FileWriter, RawReader, TextWriter
+from ._readers import BUFFER_BYTES, FileReader, RawReader, TextReader
+from ._writers import FileWriter, TextWriter
 
 if TYPE_CHECKING:
     from typing_extensions import Buffer
@@ -65,7 +66,11 @@ class DirEntry:
 
 
 class FileSystem:
-    """The files of a cluster. May be used by many threads, after a fork, and pickled."""
+    """The files of a cluster. May be used by many threads, after a fork, and pickled.
+
+    A pickle holds the path of the secret, never the secret. A host without that file uses its own
+    default, as `connect` does.
+    """
 
     def __init__(
         self,
@@ -91,7 +96,7 @@ class FileSystem:
 
     @overload
     def open(
-        self, path: StrPath, mode: Literal["wb", "xb", "ab"], buffering: int = -1, *, permissions: int = 0o644
+        self, path: StrPath, mode: Literal["wb", "xb", "ab", "w+b", "x+b"], buffering: int = -1, *, permissions: int = 0o644
     ) -> FileWriter: ...
 
     @overload
@@ -118,29 +123,26 @@ class FileSystem:
         *,
         permissions: int = 0o644,
     ) -> Any:
-        """Opens a file like the built-in `open`, in the modes r, w, x and a, with b for bytes.
+        """Opens a file like the built-in `open`. The modes are r, w, w+, x, x+ and a, with b or t.
 
-        What is written becomes visible, whole, when the file is closed. `a` appends in one piece then, also beside other
-        writers, and earlier after each 16 MiB.
+        What is written becomes visible, whole, when the file is closed: see `FileWriter`.
+        `a` appends in one piece then, also beside other writers, and earlier after each 16 MiB.
         buffering: bytes that are read at least; 0 for none.
         """
-        kind = mode.replace("b", "").replace("t", "")
-        is_binary = "b" in mode
-        if kind not in ("r", "w", "x", "a") or len(mode) > 2 or (is_binary and "t" in mode):
-            raise ValueError(f"mode {mode!r}: use r, w, x or a, with b for bytes")
+        kind, is_binary = parse_mode(mode), "b" in mode
         if is_binary and (encoding or errors or newline):
             raise ValueError("bytes have no encoding, errors or newline")
         name = os.fspath(path)
         if kind != "r":
-            writer = FileWriter(self._native.create(os.fsencode(name), kind, permissions), name, kind + "b")
+            writer = FileWriter(self, name, kind + "b", permissions)
             return writer if is_binary else TextWriter(writer, encoding, errors, newline)
-        raw = RawReader(self._native.open(os.fsencode(name)), name)
+        raw = RawReader(self, self._native.open(os.fsencode(name)), name)
         if buffering == 0:
             if not is_binary:
                 raise ValueError("text needs a buffer")
             return raw
         reader = FileReader(raw, buffering if buffering > 1 else BUFFER_BYTES)
-        return reader if is_binary else io.TextIOWrapper(reader, encoding, errors, newline)
+        return reader if is_binary else TextReader(reader, encoding, errors, newline)
 
     def read_many(
         self,
@@ -161,10 +163,11 @@ class FileSystem:
             for file, offset, length in wanted
         ]
         if out is None:
-            out = bytearray(sum(length for _, _, length in wanted))
+            asked = [(file, offset, min(length, max(0, file.size - offset))) for file, offset, length in asked]
+            out = bytearray(sum(length for _, _, length in asked))
         buffers: list[Any] = list(out) if isinstance(out, (list, tuple)) else [out]
         counts = self._native.read_many(asked, buffers)
-        return _views(buffers, [length for _, _, length in wanted], counts)
+        return _views(buffers, [length for _, _, length in asked], counts)
 
     def stat(self, path: StrPath, *, follow_symlinks: bool = True) -> os.stat_result:
         """The attributes of a file or directory."""
@@ -259,8 +262,19 @@ class FileSystem:
         return os.fsdecode(self._native.read_link(os.fsencode(path)))
 
 
+def parse_mode(mode: str) -> str:
+    """Returns a mode of `open` without its b or t. Raises ValueError if there is no such mode."""
+    kind = mode.replace("b" if "b" in mode else "t", "", 1)
+    if kind not in ("r", "w", "w+", "x", "x+", "a"):
+        raise ValueError(f"mode {mode!r}: use r, w, w+, x, x+ or a, with b for bytes")
+    return kind
+
+
+@functools.lru_cache(maxsize=16)
 def _reconnect(registry: str, secret_file: str | None, timeout: float) -> FileSystem:
-    return FileSystem(registry, secret_file, timeout=timeout)
+    """All pickles in a process share a connection, because each connection has its own threads."""
+    is_here = secret_file is not None and os.path.exists(secret_file)
+    return FileSystem(registry, secret_file if is_here else None, timeout=timeout)
 
 
 def _stat_result(status: _native.Status) -> os.stat_result:

@@ -9,18 +9,27 @@ The part after `//` names a registry if it has a port. Otherwise the path begins
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import datetime
+import errno
+import functools
+import glob
 import os
 import re
 import stat
+from collections.abc import Iterator
+from pathlib import PurePosixPath
 from typing import Any
 
+from fsspec.compression import compr
+from fsspec.core import get_compression
 from fsspec.spec import AbstractFileSystem
-from fsspec.utils import stringify_path
+from fsspec.utils import other_paths, stringify_path
 
-from ._files import FileWriter, TextWriter
-from ._filesystem import DirEntry, FileSystem
+from ._filesystem import DirEntry, FileSystem, parse_mode
+from ._readers import TextReader
+from ._writers import CompressedWriter, FileWriter, GzipStream, TextWriter
 
 _KINDS = {stat.S_IFDIR: "directory", stat.S_IFREG: "file"}
 _REGISTRY = re.compile(r"[^/]+:\d+(?=/|$)")
@@ -58,7 +67,8 @@ class EggsFileSystem(AbstractFileSystem):
             return [cls._strip_protocol(one) for one in path]
         path = stringify_path(path)
         if path.startswith("eggsfs://"):
-            path = _REGISTRY.sub("", path.removeprefix("eggsfs://"), count=1)
+            path = path.removeprefix("eggsfs://")
+            path = path[found.end() :] if (found := _REGISTRY.match(path)) else path
         return "/" + path.strip("/")
 
     @staticmethod
@@ -66,18 +76,48 @@ class EggsFileSystem(AbstractFileSystem):
         found = _REGISTRY.match(path.removeprefix("eggsfs://"))
         return {"registry": found[0]} if found else {}
 
-    def open(self, path: str, mode: str = "rb", **options: Any) -> Any:
-        if "b" in mode or "r" in mode:
-            return super().open(path, mode, **options)
-        # Text: an exception has to reach the file below.
-        text = {key: options.pop(key) for key in ("encoding", "errors", "newline") if key in options}
-        return TextWriter(super().open(path, mode.replace("t", "") + "b", **options), **text)
+    def open(
+        self,
+        path: Any,
+        mode: str = "rb",
+        block_size: int | None = None,
+        cache_options: Any = None,
+        compression: str | None = None,
+        **options: Any,
+    ) -> Any:
+        """Opens a file in one of the modes of `eggsfs.FileSystem.open`.
 
-    def _open(self, path: str, mode: str = "rb", autocommit: bool = True, **options: Any) -> Any:
-        if mode == "rb":
+        As in all of fsspec, a file that the program drops without `close` is written. An exception
+        in its `with` block leaves nothing. `block_size` and `cache_options` have no effect, because
+        the client reads ahead by itself.
+        """
+        is_binary = "b" in mode
+        mode = mode if is_binary else mode.replace("t", "") + "b"
+        text = {key: options.pop(key) for key in ("encoding", "errors", "newline") if key in options}
+        if "r" in mode:
+            reader = super().open(path, mode, compression=compression, **options)
+            return reader if is_binary else TextReader(reader, **text)
+        if stringify_path(path).endswith("/"):
+            raise _os_error(errno.EISDIR, path)
+        path = self._strip_protocol(path)
+        compression = get_compression(path, compression)
+        autocommit = options.pop("autocommit", not self._intrans)
+        file = outermost = self._open(path, mode, autocommit=autocommit)
+        if compression is not None:
+            compressor = GzipStream if compression == "gzip" else functools.partial(compr[compression], mode=mode[0])
+            outermost = CompressedWriter(file, compressor)
+        if not is_binary:
+            outermost = TextWriter(outermost, **text)
+        if not autocommit:
+            file.outermost = outermost
+            self.transaction.files.append(file)
+        return outermost
+
+    def _open(self, path: str, mode: str = "rb", block_size: int | None = None, autocommit: bool = True, **_options: Any) -> Any:
+        if "r" in mode:
             return self.native.open(path, mode)
-        file = self._with_parents(path, lambda: self.native.open(path, mode))
-        return file if autocommit else _DeferredWriter(file)
+        kind = _SelfClosingWriter if autocommit else _DeferredWriter
+        return self._with_parents(path, lambda: kind(self.native, path, parse_mode(mode) + "b"))
 
     def _with_parents(self, path: str, make: Any) -> Any:
         """Makes the directories above only when they turn out to be missing."""
@@ -86,7 +126,7 @@ class EggsFileSystem(AbstractFileSystem):
         except FileNotFoundError:
             if not self.auto_mkdir:
                 raise
-            self.native.makedirs(self._parent(path), exist_ok=True)
+            self.makedirs(self._parent(path), exist_ok=True)
             return make()
 
     def info(self, path: str, **_options: Any) -> dict[str, Any]:
@@ -113,6 +153,25 @@ class EggsFileSystem(AbstractFileSystem):
             "nlink": status.st_nlink,
         }
 
+    # fsspec's own versions of the next four report a time-out as "no such file".
+
+    def exists(self, path: str, **_options: Any) -> bool:
+        try:
+            self.native.stat(self._strip_protocol(path), follow_symlinks=False)
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+        return True
+
+    def isfile(self, path: str) -> bool:
+        return self.native.isfile(self._strip_protocol(path))
+
+    def isdir(self, path: str) -> bool:
+        return self.native.isdir(self._strip_protocol(path))
+
+    def walk(self, path: str, maxdepth: int | None = None, topdown: bool = True, on_error: Any = None, **options: Any) -> Any:
+        """By default it omits only missing directories, as do `find`, `glob` and `copy`."""
+        return super().walk(path, maxdepth, topdown, on_error or _raise_unless_missing, **options)
+
     def ls(self, path: str, detail: bool = True, **_options: Any) -> list[Any]:
         path = self._strip_protocol(path)
         try:
@@ -122,7 +181,7 @@ class EggsFileSystem(AbstractFileSystem):
         return infos if detail else [info["name"] for info in infos]
 
     def mkdir(self, path: str, create_parents: bool = True, **_options: Any) -> None:
-        path = self._strip_protocol(path)
+        path = self._new_directory(path)
         try:
             self.native.mkdir(path)
         except FileNotFoundError:
@@ -131,7 +190,14 @@ class EggsFileSystem(AbstractFileSystem):
             self.native.makedirs(path)
 
     def makedirs(self, path: str, exist_ok: bool = False) -> None:
-        self.native.makedirs(self._strip_protocol(path), exist_ok=exist_ok)
+        self.native.makedirs(self._new_directory(path), exist_ok=exist_ok)
+
+    def _new_directory(self, path: str) -> str:
+        """Refuses `HOST:PORT/path`, which Ray Data makes of `eggsfs://HOST:PORT/path`."""
+        name: str = self._strip_protocol(path)
+        if name.split("/")[1] == self.native.registry:
+            raise ValueError(f"{path} begins with the address of the registry: leave it out, or use fsspec+eggsfs://")
+        return name
 
     def rmdir(self, path: str) -> None:
         self.native.rmdir(self._strip_protocol(path))
@@ -140,16 +206,35 @@ class EggsFileSystem(AbstractFileSystem):
         self.native.remove(self._strip_protocol(path))
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
-        if maxdepth is not None:
-            raise NotImplementedError("maxdepth: remove the directories one by one")
-        for one in [path] if isinstance(path, (str, os.PathLike)) else path:
-            for name in self.expand_path(one):
-                if not stat.S_ISDIR(self.native.stat(name, follow_symlinks=False).st_mode):
-                    self.native.remove(name)
-                elif recursive:
-                    self.native.rmtree(name)
-                else:
-                    raise IsADirectoryError(f"{name} is a directory: set recursive=True")
+        """Deletes a path, the matches of a glob, or a list of either. Refuses `maxdepth`."""
+        _refuse_maxdepth(maxdepth)
+        for name in _outermost(self._expand(path)):
+            if not self._is_real_directory(name):
+                self.native.remove(name)
+            elif recursive:
+                self.native.rmtree(name)
+            else:
+                raise IsADirectoryError(errno.EISDIR, "Is a directory: set recursive=True", name)
+
+    def _expand(self, paths: Any) -> list[str]:
+        """Expands globs. An existing name such as `a[1]` stands for itself.
+
+        Raises FileNotFoundError if a glob has no match.
+        """
+        names: list[str] = []
+        for path in [paths] if _is_one_path(paths) else paths:
+            found = self.glob(stringify_path(path)) if self._is_glob(path) else [self._strip_protocol(path)]
+            if not found:
+                raise _os_error(errno.ENOENT, path)
+            names += found
+        return names
+
+    def _is_glob(self, path: Any) -> bool:
+        return glob.has_magic(self._strip_protocol(path)) and not self.exists(path)
+
+    def _is_real_directory(self, path: str) -> bool:
+        """Returns false for a symlink. Raises FileNotFoundError for a missing path."""
+        return self.native.entry(path, follow_symlinks=False).is_dir()
 
     def cp_file(self, path1: str, path2: str, **_options: Any) -> None:
         source, target = self._strip_protocol(path1), self._strip_protocol(path2)
@@ -158,12 +243,67 @@ class EggsFileSystem(AbstractFileSystem):
         else:
             self._with_parents(target, lambda: self.native.copy(source, target))
 
-    def mv(self, path1: str, path2: str, recursive: bool = False, maxdepth: int | None = None, **_options: Any) -> None:
-        """Renames a file or directory, at once for everybody. Into a directory if `path2` is one."""
-        source, target = self._strip_protocol(path1), self._strip_protocol(path2)
-        if self.native.isdir(target):
-            target = os.path.join(target, os.path.basename(source))
-        self._with_parents(target, lambda: self.native.replace(source, target))
+    def mv(self, path1: Any, path2: Any, recursive: bool = False, maxdepth: int | None = None, **_options: Any) -> None:
+        """Renames files and directories to the names that `copy` would give them.
+
+        `path2` is a directory if it exists as one, if it ends with `/`, or if `path1` is a glob or
+        a list. Two lists are pairs. A directory moves whole, also without `recursive`, and merges
+        with an existing one. Each rename is atomic; a call with several is not.
+
+        Raises before the first rename if a source is missing, or if a move would replace another
+        source or the result of another move. Refuses `maxdepth`.
+        """
+        _refuse_maxdepth(maxdepth)
+        moves = [(source, target, self._is_real_directory(source)) for source, target in self._pair(path1, path2)]
+        renames = [rename for move in moves for rename in self._plan_renames(*move)]
+        uses = collections.Counter(name for rename in renames for name in rename if name is not None)
+        for name, count in uses.items():
+            if count > 1:
+                raise ValueError(f"{count} moves of this call have {name} as source or target")
+        for source, target in renames:
+            if target is None:
+                self.native.rmdir(source)
+            else:
+                self._with_parents(target, functools.partial(self.native.replace, source, target))
+
+    def _pair(self, path1: Any, path2: Any) -> list[tuple[str, str]]:
+        """Returns each source of a move with its new path."""
+        if not _is_one_path(path2):
+            sources = self._expand(path1) if _is_one_path(path1) else self._strip_protocol(list(path1))
+            if len(sources) != len(path2):
+                raise ValueError(f"{len(sources)} sources do not fit {len(path2)} targets")
+            return list(zip(sources, self._strip_protocol(list(path2)), strict=True))
+        sources, target = self._expand(path1), self._strip_protocol(path2)
+        if _is_one_path(path1) and self._is_glob(path1):
+            targets = dict(zip(sources, other_paths(sources, target, exists=len(sources) == 1), strict=True))
+            return [(source, targets[source] or "/") for source in _outermost(sources)]
+        if _is_one_path(path1):
+            is_content = stringify_path(path1).endswith("/") and self.isdir(path1)
+            is_into = stringify_path(path2).endswith("/") or self.isdir(target)
+            if is_content or not is_into or sources == [target]:
+                return [(sources[0], target)]
+        return [(source, os.path.join(target, os.path.basename(source))) for source in _outermost(sources)]
+
+    def _plan_renames(self, source: str, target: str, is_directory: bool) -> Iterator[tuple[str, str | None]]:
+        """Yields the renames of one move. A directory that a merge empties has no target."""
+        if source == target:
+            return
+        if PurePosixPath(os.path.normpath(target)).is_relative_to(os.path.normpath(source)):
+            raise OSError(errno.EINVAL, "Cannot move a path into itself", source, None, target)
+        if not (is_directory and self.isdir(target)):
+            yield source, target
+            return
+        for entry in self.native.scandir(source):
+            yield from self._plan_renames(entry.path, os.path.join(target, entry.name), entry.is_dir())
+        yield source, None
+
+    def cat_file(self, path: str, start: int | None = None, end: int | None = None, **options: Any) -> Any:
+        """Returns the bytes `[start:end]` of a file, by the rules of a slice."""
+        with self.open(path, "rb", **options) as file:
+            if min(start or 0, end or 0) < 0:
+                start, end, _ = slice(start, end).indices(file.seek(0, os.SEEK_END))
+            position = file.seek(start or 0)
+            return file.read() if end is None else file.read(max(0, end - position))
 
     def pipe_file(self, path: str, value: Any, mode: str = "overwrite", **options: Any) -> None:
         with self.open(path, "xb" if mode == "create" else "wb", **options) as file:
@@ -202,23 +342,55 @@ class EggsFileSystem(AbstractFileSystem):
         return _time(self.info(path)["mtime"])
 
 
-class _DeferredWriter(FileWriter):
+class _SelfClosingWriter(FileWriter):
+    """A file that is written also if the program drops it, like those of fsspec's file systems."""
+
+    _closes_when_dropped = True
+
+
+class _DeferredWriter(_SelfClosingWriter):
     """A file of an fsspec transaction: complete when closed, visible when committed."""
 
-    def __init__(self, file: FileWriter) -> None:
-        super().__init__(file.detach(), file.name, file.mode)
-        self._is_complete = False
+    #: The object that the program writes to. It may hold bytes that have not arrived here.
+    outermost: Any = None
+    _is_pending = True
 
-    def close(self) -> None:
-        self._is_complete = True
-
-    def write(self, data: Any, /) -> int:
-        if self._is_complete:
-            raise ValueError("I/O operation on closed file")
-        return super().write(data)
+    def _publish(self) -> None:
+        """Leaves that to `commit`."""
 
     def commit(self) -> None:
-        super().close()
+        (self.outermost or self).close()
+        if self._is_pending:
+            self._is_pending = False
+            super()._publish()
+
+    def discard(self) -> None:
+        self._is_pending = False
+        super().discard()
+
+
+def _is_one_path(path: Any) -> bool:
+    return isinstance(path, (str, os.PathLike))
+
+
+def _outermost(paths: list[str]) -> list[str]:
+    """Drops repeated paths, and those below another one of the list."""
+    unique = dict.fromkeys(paths)
+    return [path for path in unique if not any(str(above) in unique for above in PurePosixPath(path).parents)]
+
+
+def _refuse_maxdepth(maxdepth: int | None) -> None:
+    if maxdepth is not None:
+        raise NotImplementedError("maxdepth: pass the result of `find` instead")
+
+
+def _raise_unless_missing(error: OSError) -> None:
+    if not isinstance(error, (FileNotFoundError, NotADirectoryError)):
+        raise error
+
+
+def _os_error(number: int, path: Any) -> OSError:
+    return OSError(number, os.strerror(number), stringify_path(path))
 
 
 def _time(seconds: float) -> datetime.datetime:

@@ -1,91 +1,143 @@
 //! Buckets are directories.
 
-use eggs_object_store::ObjectKey;
+use eggs_object_store::{ObjectError, ObjectKey};
 use s3s::dto::{
-    Bucket, CreateBucketInput, CreateBucketOutput, DeleteBucketInput, DeleteBucketOutput,
-    GetBucketLocationInput, GetBucketLocationOutput, GetBucketVersioningInput,
-    GetBucketVersioningOutput, HeadBucketInput, HeadBucketOutput, ListBucketsInput,
-    ListBucketsOutput,
+    Bucket, BucketCannedACL, CreateBucketConfiguration, CreateBucketInput, CreateBucketOutput,
+    DeleteBucketInput, DeleteBucketOutput, GetBucketLocationInput, GetBucketLocationOutput,
+    HeadBucketInput, HeadBucketOutput, ListBucketsInput, ListBucketsOutput,
 };
 use s3s::path::check_bucket_name;
-use s3s::{S3Request, S3Result};
+use s3s::{S3Result, s3_error as answer};
 
-use crate::object_service::ObjectService;
-use crate::s3_errors::bucket_error;
-use crate::translate::timestamp;
+use crate::object_service::S3Call;
+use crate::s3_errors::{bucket_error, s3_error};
+use crate::translate::{key_of, timestamp, token_of};
+use crate::unsupported::{check_acl, unsupported};
 
-impl ObjectService {
+/// The setting of a bucket that has the region which its maker has named. It is only a label.
+const LOCATION: &str = "location";
+
+impl S3Call {
     /// Directories whose names no bucket may have are left out.
-    pub async fn all_buckets(
-        &self,
-        request: S3Request<ListBucketsInput>,
-    ) -> S3Result<ListBucketsOutput> {
-        let tree = self.buckets(request.credentials.as_ref()).await?;
-        let found = tree.subtrees().await.map_err(bucket_error)?;
-        let prefix = request.input.prefix.unwrap_or_default();
-        let found = found
-            .into_iter()
-            .filter(|(name, _)| check_bucket_name(name) && name.starts_with(&prefix));
-        let buckets = found.map(|(name, created)| Bucket {
+    pub async fn list_buckets(&self, input: ListBucketsInput) -> S3Result<ListBucketsOutput> {
+        let ListBucketsInput {
+            bucket_region: None,
+            continuation_token,
+            max_buckets,
+            prefix,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let max = match max_buckets.map(usize::try_from) {
+            None => usize::MAX,
+            Some(Ok(max @ 1..)) => max,
+            Some(_) => return Err(answer!(InvalidArgument, "max-buckets is below 1")),
+        };
+        let after = key_of(continuation_token.as_deref().unwrap_or_default())?;
+        let begin = prefix.as_deref().unwrap_or_default();
+        let mut found = self.buckets().await?.subtrees().await.map_err(s3_error)?;
+        found.retain(|(name, _)| {
+            check_bucket_name(name) && name.starts_with(begin) && *name > after
+        });
+        let is_truncated = found.len() > max;
+        found.truncate(max);
+        let last = found.last().filter(|_| is_truncated);
+        let continuation_token = last.map(|(name, _)| token_of(name));
+        let buckets = found.into_iter().map(|(name, created)| Bucket {
             name: Some(name),
             creation_date: Some(timestamp(created)),
-            ..Bucket::default()
+            bucket_region: None,
         });
         Ok(ListBucketsOutput {
             buckets: Some(buckets.collect()),
-            ..ListBucketsOutput::default()
+            continuation_token,
+            owner: self.owner(),
+            prefix,
         })
     }
 
-    pub async fn make_bucket(
-        &self,
-        request: S3Request<CreateBucketInput>,
-    ) -> S3Result<CreateBucketOutput> {
-        let tree = self.buckets(request.credentials.as_ref()).await?;
-        let name = ObjectKey::new(&request.input.bucket).map_err(bucket_error)?;
-        tree.make_subtree(&name).await.map_err(bucket_error)?;
+    pub async fn create_bucket(&self, input: CreateBucketInput) -> S3Result<CreateBucketOutput> {
+        let CreateBucketInput {
+            acl,
+            bucket,
+            create_bucket_configuration: configuration,
+            grant_full_control: None,
+            grant_read: None,
+            grant_read_acp: None,
+            grant_write: None,
+            grant_write_acp: None,
+            object_lock_enabled_for_bucket: None | Some(false),
+            object_ownership: _, // a bucket and its objects always have the same owner
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let CreateBucketConfiguration {
+            bucket: None,
+            location: None,
+            location_constraint,
+        } = configuration.unwrap_or_default()
+        else {
+            return Err(unsupported());
+        };
+        check_acl(acl.as_ref().map(BucketCannedACL::as_str))?;
+        let region = location_constraint.map(|region| region.as_str().to_owned());
+        let region = region.filter(|region| !matches!(region.as_str(), "" | "us-east-1"));
+        let tree = self.buckets().await?;
+        let name = ObjectKey::new(&bucket).map_err(bucket_error)?;
+        match tree.make_subtree(&name).await {
+            // In its default region, S3 lets the owner make a bucket again.
+            Err(ObjectError::Exists { .. }) if region.is_none() => {}
+            Err(ObjectError::InTheWay { .. }) => {
+                return Err(answer!(BucketAlreadyExists, "a file has this name"));
+            }
+            made => made.map_err(bucket_error)?,
+        }
+        if let Some(region) = region {
+            let made = tree.subtree(&name).await.map_err(bucket_error)?;
+            let set = made.set_setting(LOCATION, Some(&region)).await;
+            set.map_err(s3_error)?;
+        }
         Ok(CreateBucketOutput {
             location: Some(format!("/{name}")),
         })
     }
 
-    pub async fn remove_bucket(
-        &self,
-        request: S3Request<DeleteBucketInput>,
-    ) -> S3Result<DeleteBucketOutput> {
-        let tree = self.buckets(request.credentials.as_ref()).await?;
-        let name = ObjectKey::new(&request.input.bucket).map_err(bucket_error)?;
-        tree.remove_subtree(&name).await.map_err(bucket_error)?;
+    pub async fn delete_bucket(&self, input: DeleteBucketInput) -> S3Result<DeleteBucketOutput> {
+        let DeleteBucketInput {
+            bucket,
+            expected_bucket_owner,
+        } = input;
+        self.check_owner(expected_bucket_owner)?;
+        let name = ObjectKey::new(&bucket).map_err(bucket_error)?;
+        let removed = self.buckets().await?.remove_subtree(&name).await;
+        removed.map_err(bucket_error)?;
         Ok(DeleteBucketOutput::default())
     }
 
-    pub async fn check_bucket(
-        &self,
-        request: S3Request<HeadBucketInput>,
-    ) -> S3Result<HeadBucketOutput> {
-        let credentials = request.credentials.as_ref();
-        self.bucket(credentials, &request.input.bucket).await?;
+    pub async fn head_bucket(&self, input: HeadBucketInput) -> S3Result<HeadBucketOutput> {
+        let HeadBucketInput {
+            bucket,
+            expected_bucket_owner,
+        } = input;
+        self.bucket(&bucket, expected_bucket_owner).await?;
         Ok(HeadBucketOutput::default())
     }
 
     /// No location stands for the default region, which clients assume.
-    pub async fn locate_bucket(
+    pub async fn get_bucket_location(
         &self,
-        request: S3Request<GetBucketLocationInput>,
+        input: GetBucketLocationInput,
     ) -> S3Result<GetBucketLocationOutput> {
-        let credentials = request.credentials.as_ref();
-        self.bucket(credentials, &request.input.bucket).await?;
-        Ok(GetBucketLocationOutput::default())
-    }
-
-    /// Old versions can be read as long as snapshots are kept, but they are not versions that
-    /// clients may manage.
-    pub async fn bucket_versioning(
-        &self,
-        request: S3Request<GetBucketVersioningInput>,
-    ) -> S3Result<GetBucketVersioningOutput> {
-        let credentials = request.credentials.as_ref();
-        self.bucket(credentials, &request.input.bucket).await?;
-        Ok(GetBucketVersioningOutput::default())
+        let GetBucketLocationInput {
+            bucket,
+            expected_bucket_owner,
+        } = input;
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let region: Option<String> = tree.setting(LOCATION).await.map_err(s3_error)?;
+        Ok(GetBucketLocationOutput {
+            location_constraint: region.map(Into::into),
+        })
     }
 }

@@ -1,86 +1,207 @@
 //! Copying objects.
 
-use eggs_object_store::{CopyProperties, FoundObject, ObjectTree, PutCondition};
-use s3s::auth::Credentials;
+use eggs_object_store::{FoundObject, ObjectProperties, ObjectTree};
 use s3s::dto::{
     CopyObjectInput, CopyObjectOutput, CopyObjectResult, CopySource, MetadataDirective,
+    TaggingDirective,
 };
-use s3s::{S3Request, S3Result, s3_error as answer};
+use s3s::{S3Result, s3_error as answer};
 
-use crate::conditions::ReadConditions;
-use crate::object_service::{ObjectService, object_key};
+use super::get::find_object;
+use super::tags::tags_of_header;
+use crate::checksums::{digest_of, kind_of, shown_of, stored, with_checksum};
+use crate::conditions::{ReadConditions, WriteConditions};
+use crate::object_service::{S3Call, object_key};
 use crate::s3_errors::s3_error;
-use crate::translate::{ObjectHeaders, e_tag, last_modified};
-use crate::unsupported::refuse_unsupported;
+use crate::translate::{ObjectHeaders, e_tag, last_modified, new_version_id, version_id};
+use crate::unsupported::{check_storage, unsupported};
 
-impl ObjectService {
-    pub async fn duplicate_object(
-        &self,
-        request: S3Request<CopyObjectInput>,
-    ) -> S3Result<CopyObjectOutput> {
-        refuse_unsupported(&request.headers)?;
-        let input = request.input;
-        let credentials = request.credentials.as_ref();
-        let (_, original) = self.copy_source(credentials, &input.copy_source).await?;
+/// The object that a request copies from.
+pub(super) struct CopyOriginal {
+    pub(super) tree: ObjectTree,
+    pub(super) object: FoundObject,
+    properties: ObjectProperties,
+}
+
+impl S3Call {
+    pub async fn copy_object(&self, input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
+        let CopyObjectInput {
+            acl,
+            bucket,
+            bucket_key_enabled: None | Some(false),
+            cache_control,
+            checksum_algorithm,
+            content_disposition,
+            content_encoding,
+            content_language,
+            content_type,
+            copy_source,
+            copy_source_if_match: matches,
+            copy_source_if_modified_since: modified_since,
+            copy_source_if_none_match: differs,
+            copy_source_if_unmodified_since: unmodified_since,
+            copy_source_sse_customer_algorithm: None,
+            copy_source_sse_customer_key: None,
+            copy_source_sse_customer_key_md5: None,
+            expected_bucket_owner,
+            expected_source_bucket_owner,
+            expires,
+            grant_full_control: None,
+            grant_read: None,
+            grant_read_acp: None,
+            grant_write_acp: None,
+            key,
+            metadata,
+            metadata_directive,
+            object_lock_legal_hold_status: None,
+            object_lock_mode: None,
+            object_lock_retain_until_date: None,
+            request_payer: _,
+            sse_customer_algorithm: None,
+            sse_customer_key: None,
+            sse_customer_key_md5: None,
+            ssekms_encryption_context: None,
+            ssekms_key_id: None,
+            server_side_encryption: None,
+            storage_class,
+            tagging,
+            tagging_directive,
+            website_redirect_location: None,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let has_new_headers = replaces(metadata_directive.as_ref().map(MetadataDirective::as_str))?;
+        let has_new_tags = replaces(tagging_directive.as_ref().map(TaggingDirective::as_str))?;
+        let kind = kind_of(checksum_algorithm)?;
+        if !(has_new_headers || has_new_tags || kind.is_some() || storage_class.is_some()) {
+            refuse_copy_onto_itself(&copy_source, (&bucket, &key))?;
+        }
+        check_storage(acl, storage_class)?;
         let conditions = ReadConditions {
-            matches: input.copy_source_if_match,
-            differs: input.copy_source_if_none_match,
-            modified_since: input.copy_source_if_modified_since,
-            unmodified_since: input.copy_source_if_unmodified_since,
+            matches,
+            differs,
+            modified_since,
+            unmodified_since,
         };
-        let checked = conditions.check(&original);
-        checked.map_err(|_| answer!(PreconditionFailed, "the original is another version"))?;
-        let replaced = input
-            .metadata_directive
-            .as_ref()
-            .map(MetadataDirective::as_str);
-        let properties = if replaced == Some(MetadataDirective::REPLACE) {
+        let from = self.original(copy_source, expected_source_bucket_owner, conditions);
+        let mut from = from.await?;
+        if has_new_tags {
+            from.properties.tags = tags_of_header(tagging)?;
+        }
+        if has_new_headers {
             let headers = ObjectHeaders {
-                cache_control: input.cache_control,
-                content_disposition: input.content_disposition,
-                content_encoding: input.content_encoding,
-                content_language: input.content_language,
-                content_type: input.content_type,
-                metadata: input.metadata,
+                cache_control,
+                content_disposition,
+                content_encoding,
+                content_language,
+                content_type,
+                expires,
+                metadata,
             };
-            CopyProperties::Replaced(headers.into_attributes())
-        } else {
-            CopyProperties::Kept
-        };
-        let tree = self.bucket(credentials, &input.bucket).await?;
-        let key = object_key(&input.key)?;
-        let copied = tree
-            .copy(&original, &key, PutCondition::Always, properties)
-            .await;
-        let object = copied.map_err(s3_error)?;
-        Ok(CopyObjectOutput {
-            copy_object_result: Some(CopyObjectResult {
-                e_tag: Some(e_tag(object.version)),
+            from.properties = headers.into_properties(from.properties.tags);
+        }
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let object = self.write_copy(&from, (&tree, &key), kind).await?;
+        let sums = shown_of(&object);
+        let result = with_checksum!(
+            sums,
+            CopyObjectResult {
+                checksum_type: sums.checksum_type,
+                e_tag: Some(e_tag(&object)),
                 last_modified: Some(last_modified(&object)),
-                ..CopyObjectResult::default()
-            }),
-            copy_source_version_id: Some(original.version.to_string()),
-            version_id: Some(object.version.to_string()),
+            }
+        );
+        Ok(CopyObjectOutput {
+            copy_object_result: Some(result),
+            copy_source_version_id: version_id(&from.tree, &from.object),
+            version_id: new_version_id(&tree, &object),
             ..CopyObjectOutput::default()
         })
     }
 
-    /// The object that a request copies from: one that its key may read.
-    pub async fn copy_source(
+    /// The copy keeps the ETag, parts and checksum of its original. The server reads the original
+    /// only if that has no digests, or a checksum of another kind.
+    async fn write_copy(
         &self,
-        credentials: Option<&Credentials>,
-        source: &CopySource,
-    ) -> S3Result<(ObjectTree, FoundObject)> {
-        match source {
-            CopySource::Bucket {
-                bucket,
-                key,
-                version_id,
-            } => {
-                self.object(credentials, (bucket, key), version_id.as_deref())
-                    .await
+        from: &CopyOriginal,
+        (tree, key): (&ObjectTree, &str),
+        kind: Option<eggs_object_store::ChecksumKind>,
+    ) -> S3Result<FoundObject> {
+        // The input of s3s lacks these two.
+        let condition = |name| {
+            let text = self.headers.get(name).map(|value| value.as_bytes());
+            let parsed = text.map(s3s::dto::ETagCondition::parse_http_header);
+            let parsed = parsed.transpose();
+            parsed.map_err(|_| answer!(InvalidArgument, "{name} has no ETag"))
+        };
+        let conditions = WriteConditions {
+            matches: condition("if-match")?,
+            differs: condition("if-none-match")?,
+        };
+        let (original, key) = (&from.object, object_key(key)?);
+        let whole = 0..original.version.size;
+        let mut writer = tree.begin(&key, &from.properties).await.map_err(s3_error)?;
+        let copied = writer.copy_from(original, whole.clone()).await;
+        copied.map_err(s3_error)?;
+        let is_kept = kind.is_none() || kind == stored(original).map(|known| known.method.kind);
+        match &original.record {
+            Some(record) if is_kept => {
+                let parts = tree.parts_of(original).await.map_err(s3_error)?;
+                writer.set_digest(record.digest.clone(), &parts);
             }
-            _other => Err(answer!(NotImplemented, "there are no access points")),
+            Some(_) | None => writer.set_digest(digest_of(tree, original, whole, kind).await?, &[]),
         }
+        conditions.finish(tree, &key, &mut writer).await
     }
+
+    /// The object that a request copies from: one that its key may read.
+    pub(super) async fn original(
+        &self,
+        source: CopySource,
+        expected_owner: Option<String>,
+        conditions: ReadConditions,
+    ) -> S3Result<CopyOriginal> {
+        let CopySource::Bucket {
+            bucket,
+            key,
+            version_id,
+        } = source
+        else {
+            return Err(answer!(NotImplemented, "there are no access points"));
+        };
+        let tree = self.bucket(&bucket, expected_owner).await?;
+        let (object, properties) = find_object(&tree, &key, version_id.as_deref()).await?;
+        conditions.check_source(&object)?;
+        Ok(CopyOriginal {
+            tree,
+            object,
+            properties,
+        })
+    }
+}
+
+/// Reads a directive. With `COPY`, S3 ignores the metadata or tags of the request by definition.
+fn replaces(directive: Option<&str>) -> S3Result<bool> {
+    match directive {
+        None | Some(MetadataDirective::COPY) => Ok(false),
+        Some(MetadataDirective::REPLACE) => Ok(true),
+        Some(_) => Err(answer!(InvalidArgument, "a directive is COPY or REPLACE")),
+    }
+}
+
+fn refuse_copy_onto_itself(source: &CopySource, target: (&str, &str)) -> S3Result<()> {
+    if let CopySource::Bucket {
+        bucket,
+        key,
+        version_id: None,
+    } = source
+        && (&**bucket, &**key) == target
+    {
+        return Err(answer!(
+            InvalidRequest,
+            "a copy onto its original must change the metadata, the tags or the checksum"
+        ));
+    }
+    Ok(())
 }

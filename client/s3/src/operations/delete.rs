@@ -1,109 +1,180 @@
-//! Deleting objects.
+//! Deleting objects and versions.
 
-use eggs_object_store::{ObjectError, ObjectKey, ObjectTree};
+use std::collections::BTreeMap;
+
+use eggs_object_store::{KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId};
 use futures::stream::{self, StreamExt as _};
 use s3s::dto::{
-    DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject,
-    Error, ObjectIdentifier,
+    Delete, DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput,
+    DeletedObject, ETagCondition, Error, ObjectIdentifier,
 };
-use s3s::{S3Request, S3Result, s3_error as answer};
+use s3s::{S3Result, s3_error as answer};
 
-use super::versions::MARKER_PREFIX;
-use crate::object_service::{ObjectService, object_key};
+use super::get::parse_version;
+use crate::conditions::{DeleteConditions, RACES_MAX, conflict, described};
+use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
+use crate::unsupported::unsupported;
 
 /// Most objects of one request, as in S3.
 const OBJECTS_MAX: usize = 1000;
-/// Objects deleted at the same time.
+/// Keys deleted at the same time.
 const IN_FLIGHT: usize = 16;
 
-impl ObjectService {
-    pub async fn remove_object(
-        &self,
-        request: S3Request<DeleteObjectInput>,
-    ) -> S3Result<DeleteObjectOutput> {
-        let input = request.input;
-        if input.if_match.is_some() {
-            return Err(answer!(
-                NotImplemented,
-                "objects are deleted without conditions"
-            ));
-        }
-        let tree = self
-            .bucket(request.credentials.as_ref(), &input.bucket)
-            .await?;
-        remove(&tree, &input.key, input.version_id.as_deref()).await?;
-        Ok(DeleteObjectOutput::default())
+impl S3Call {
+    pub async fn delete_object(&self, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
+        let DeleteObjectInput {
+            bucket,
+            bypass_governance_retention: _,
+            expected_bucket_owner,
+            if_match: matches,
+            if_match_last_modified_time: modified,
+            if_match_size: size,
+            key,
+            mfa: None,
+            request_payer: _,
+            version_id,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let conditions = DeleteConditions {
+            matches,
+            modified,
+            size,
+        };
+        let marker = delete(&tree, &key, version_id.as_deref(), &conditions).await?;
+        Ok(DeleteObjectOutput {
+            delete_marker: marker.map(|_| true),
+            version_id: version_id.or(marker.map(|id| id.to_string())),
+            request_charged: None,
+        })
     }
 
-    pub async fn remove_objects(
-        &self,
-        request: S3Request<DeleteObjectsInput>,
-    ) -> S3Result<DeleteObjectsOutput> {
-        let input = request.input;
-        let tree = self
-            .bucket(request.credentials.as_ref(), &input.bucket)
-            .await?;
-        if input.delete.objects.len() > OBJECTS_MAX {
+    pub async fn delete_objects(&self, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
+        let DeleteObjectsInput {
+            bucket,
+            bypass_governance_retention: _,
+            checksum_algorithm: _,
+            delete: Delete { objects, quiet },
+            expected_bucket_owner,
+            mfa: None,
+            request_payer: _,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        if objects.len() > OBJECTS_MAX {
             return Err(answer!(MalformedXML, "more than 1000 objects"));
         }
-        let removals = input.delete.objects.into_iter().map(|object| async {
-            let ObjectIdentifier {
-                key, version_id, ..
-            } = object;
-            let removed = remove(&tree, &key, version_id.as_deref()).await;
-            (key, removed)
+        // The versions of one key go one after the other.
+        let mut keys: BTreeMap<String, Vec<_>> = BTreeMap::new();
+        for (at, object) in objects.into_iter().enumerate() {
+            keys.entry(object.key.clone())
+                .or_default()
+                .push((at, object));
+        }
+        let each = keys.into_values().map(|versions| async {
+            let mut outcomes = Vec::new();
+            for (at, object) in versions {
+                outcomes.push((at, delete_listed(&tree, object).await));
+            }
+            outcomes
         });
-        let mut removals = stream::iter(removals).buffered(IN_FLIGHT);
+        let each = stream::iter(each.collect::<Vec<_>>());
+        let mut outcomes = each.buffer_unordered(IN_FLIGHT).concat().await;
+        outcomes.sort_by_key(|(at, _)| *at);
         let (mut deleted, mut errors) = (Vec::new(), Vec::new());
-        while let Some((key, removed)) = removals.next().await {
-            let key = Some(key);
-            match removed {
-                Ok(()) => deleted.push(DeletedObject {
-                    key,
-                    ..DeletedObject::default()
-                }),
-                Err(error) => errors.push(Error {
-                    key,
-                    code: Some(error.code().as_str().to_owned()),
-                    message: error.message().map(ToOwned::to_owned),
-                    version_id: None,
-                }),
+        for (_, outcome) in outcomes {
+            match outcome {
+                Ok(object) => deleted.push(object),
+                Err(error) => errors.push(error),
             }
         }
-        let quiet = input.delete.quiet == Some(true);
         Ok(DeleteObjectsOutput {
-            deleted: (!quiet).then_some(deleted),
+            deleted: (quiet != Some(true)).then_some(deleted),
             errors: Some(errors),
-            ..DeleteObjectsOutput::default()
+            request_charged: None,
         })
     }
 }
 
-/// Deleting what is not there is no error.
-async fn remove(tree: &ObjectTree, key: &str, version: Option<&str>) -> S3Result<()> {
-    if let Some(hidden) = version.and_then(|version| version.strip_prefix(MARKER_PREFIX)) {
-        let hidden = hidden
-            .parse()
-            .map_err(|_| answer!(NoSuchVersion, "'{}' has no such version", key))?;
-        return match tree.restore(&object_key(key)?, hidden).await {
-            // The marker is gone in each case.
-            Ok(()) | Err(ObjectError::NotFound { .. } | ObjectError::Exists { .. }) => Ok(()),
-            Err(error) => Err(s3_error(error)),
-        };
-    }
-    if version.is_some() {
-        return Err(answer!(
-            NotImplemented,
-            "old versions go when the snapshot policy says so"
-        ));
-    }
-    // A directory that a client made goes unseen once it is empty.
-    let Ok(key) = ObjectKey::new(key) else {
-        return Ok(());
+async fn delete_listed(
+    tree: &ObjectTree,
+    object: ObjectIdentifier,
+) -> Result<DeletedObject, Error> {
+    let ObjectIdentifier {
+        e_tag,
+        key,
+        last_modified_time: modified,
+        size,
+        version_id,
+    } = object;
+    let conditions = DeleteConditions {
+        matches: e_tag.map(|tag| match tag.value() {
+            "*" => ETagCondition::Any,
+            _ => ETagCondition::ETag(tag),
+        }),
+        modified,
+        size,
     };
-    match tree.remove(&key).await {
-        Ok(()) | Err(ObjectError::NotFound { .. }) => Ok(()),
-        Err(error) => Err(s3_error(error)),
+    match delete(tree, &key, version_id.as_deref(), &conditions).await {
+        Ok(marker) => Ok(DeletedObject {
+            delete_marker: marker.map(|_| true),
+            delete_marker_version_id: marker.map(|id| id.to_string()),
+            key: Some(key),
+            version_id,
+        }),
+        Err(error) => Err(Error {
+            code: Some(error.code().as_str().to_owned()),
+            key: Some(key),
+            message: error.message().map(ToOwned::to_owned),
+            version_id,
+        }),
     }
+}
+
+/// Returns the id of the delete marker that was made or removed. Deleting what is not there is no
+/// error, even under a condition.
+async fn delete(
+    tree: &ObjectTree,
+    key: &str,
+    version: Option<&str>,
+    conditions: &DeleteConditions,
+) -> S3Result<Option<VersionId>> {
+    let version = version.map(parse_version).transpose()?;
+    let Ok(key) = ObjectKey::new(key) else {
+        return Ok(None); // no object has such a key
+    };
+    if version.is_none() && *conditions == DeleteConditions::default() {
+        return tree.delete(&key, None).await.map_err(s3_error);
+    }
+    for _ in 0..RACES_MAX {
+        let deleted = match version {
+            None => {
+                let Some(object) = described(tree, &key).await? else {
+                    return Ok(None);
+                };
+                conditions.check(&object)?;
+                tree.delete(&key, Some(&object)).await
+            }
+            Some(id) => {
+                let Some(found) = tree.version(&key, id).await.map_err(s3_error)? else {
+                    return Ok(None);
+                };
+                let marker = match &found {
+                    KeyVersion::Object(object) => conditions.check(object).map(|()| None)?,
+                    KeyVersion::Marker { .. } => Some(id),
+                };
+                tree.delete_version(&key, &found).await.map(|()| marker)
+            }
+        };
+        match deleted {
+            Err(ObjectError::Changed { .. }) => {}
+            deleted => return deleted.map_err(s3_error),
+        }
+    }
+    Err(conflict())
 }

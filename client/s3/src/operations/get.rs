@@ -2,147 +2,267 @@
 
 use std::ops::Range;
 
-use eggs_object_store::{FoundObject, ObjectTree};
-use futures::future::try_join;
-use s3s::auth::Credentials;
-use s3s::dto::{
-    GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput, Range as WantedRange,
-    StreamingBlob,
+use eggs_object_store::{
+    FoundObject, KeyVersion, ObjectError, ObjectKey, ObjectProperties, ObjectTree, VersionId,
+    Versioning,
 };
-use s3s::{S3Request, S3Result, s3_error as answer};
+use hyper::header::{CONTENT_RANGE, HeaderName, IF_RANGE};
+use s3s::dto::{
+    Checksum, GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput,
+    Range as WantedRange, StreamingBlob,
+};
+use s3s::{S3Error, S3Result, s3_error as answer};
 use sync_wrapper::SyncStream;
 
+use crate::checksums::{shown_of, shown_of_part, with_checksum};
 use crate::conditions::ReadConditions;
-use crate::object_service::{ObjectService, object_key};
-use crate::s3_errors::s3_error;
-use crate::translate::{ObjectHeaders, e_tag, last_modified, size};
+use crate::object_service::S3Call;
+use crate::s3_errors::{ErrorDetails as _, s3_error};
+use crate::translate::{ObjectHeaders, e_tag, http_date, last_modified, size, version_id};
+use crate::unsupported::unsupported;
 
-impl ObjectService {
-    pub async fn read_object(
-        &self,
-        request: S3Request<GetObjectInput>,
-    ) -> S3Result<GetObjectOutput> {
-        let input = request.input;
-        whole_parts(input.part_number)?;
-        let place = (input.bucket.as_str(), input.key.as_str());
-        let version = input.version_id.as_deref();
-        let (tree, object) = self
-            .object(request.credentials.as_ref(), place, version)
-            .await?;
-        let conditions = ReadConditions {
-            matches: input.if_match,
-            differs: input.if_none_match,
-            modified_since: input.if_modified_since,
-            unmodified_since: input.if_unmodified_since,
-        };
-        conditions.check(&object)?;
-        let (range, content_range) = range_of(input.range, &object)?;
-        let both = try_join(tree.read(&object), tree.properties(&object));
-        let (reader, attributes) = both.await.map_err(s3_error)?;
-        let headers = ObjectHeaders::of(&attributes);
-        let len = size(range.end - range.start);
-        let body = StreamingBlob::wrap(SyncStream::new(Box::pin(reader.stream(range))));
-        Ok(GetObjectOutput {
-            accept_ranges: Some("bytes".to_owned()),
-            body: Some(body),
-            cache_control: headers.cache_control,
-            content_disposition: headers.content_disposition,
-            content_encoding: headers.content_encoding,
-            content_language: headers.content_language,
-            content_length: Some(len),
-            content_range,
-            content_type: headers.content_type,
-            e_tag: Some(e_tag(object.version)),
-            last_modified: Some(last_modified(&object)),
-            metadata: headers.metadata,
-            version_id: Some(object.version.to_string()),
-            ..GetObjectOutput::default()
-        })
-    }
+const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
+const TAG_COUNT: HeaderName = HeaderName::from_static("x-amz-tagging-count");
+const VERSION_ID: HeaderName = HeaderName::from_static("x-amz-version-id");
 
-    pub async fn describe_object(
-        &self,
-        request: S3Request<HeadObjectInput>,
-    ) -> S3Result<HeadObjectOutput> {
-        let input = request.input;
-        whole_parts(input.part_number)?;
-        let place = (input.bucket.as_str(), input.key.as_str());
-        let version = input.version_id.as_deref();
-        let (tree, object) = self
-            .object(request.credentials.as_ref(), place, version)
-            .await?;
-        let conditions = ReadConditions {
-            matches: input.if_match,
-            differs: input.if_none_match,
-            modified_since: input.if_modified_since,
-            unmodified_since: input.if_unmodified_since,
-        };
-        conditions.check(&object)?;
-        let (range, content_range) = range_of(input.range, &object)?;
-        let attributes = tree.properties(&object).await.map_err(s3_error)?;
-        let headers = ObjectHeaders::of(&attributes);
-        Ok(HeadObjectOutput {
-            accept_ranges: Some("bytes".to_owned()),
-            cache_control: headers.cache_control,
-            content_disposition: headers.content_disposition,
-            content_encoding: headers.content_encoding,
-            content_language: headers.content_language,
-            content_length: Some(size(range.end - range.start)),
-            content_range,
-            content_type: headers.content_type,
-            e_tag: Some(e_tag(object.version)),
-            last_modified: Some(last_modified(&object)),
-            metadata: headers.metadata,
-            version_id: Some(object.version.to_string()),
-            ..HeadObjectOutput::default()
-        })
-    }
+/// The bytes of an object that a request selects.
+struct SelectedBytes {
+    range: Range<u64>,
+    /// True if the answer says which bytes it has.
+    is_partial: bool,
+    parts: Option<i32>,
+    /// The checksum of exactly these bytes, if it is known.
+    checksum: Checksum,
+}
 
-    /// The object with a key in a bucket, and the tree of the bucket.
-    pub async fn object(
-        &self,
-        credentials: Option<&Credentials>,
-        (bucket, key): (&str, &str),
-        version: Option<&str>,
-    ) -> S3Result<(ObjectTree, FoundObject)> {
-        let tree = self.bucket(credentials, bucket).await?;
-        let key = object_key(key).map_err(|_| answer!(NoSuchKey))?;
-        let object = match version {
-            None => tree.find(&key).await.map_err(s3_error)?,
-            Some(version) => {
-                let version = version
-                    .parse()
-                    .map_err(|_| answer!(NoSuchVersion, "'{}' is no version", version))?;
-                let found = tree.find_version(&key, version).await;
-                found.map_err(s3_error)?
+/// Defines GET or HEAD, whose inputs and outputs have the same fields but for the body.
+macro_rules! read_operation {
+    ($name:ident, $input:ident, $output:ident) => {
+        async fn $name(&self, input: $input) -> S3Result<(FoundBytes, $output)> {
+            let $input {
+                bucket,
+                checksum_mode,
+                expected_bucket_owner,
+                if_match: matches,
+                if_modified_since: modified_since,
+                if_none_match: differs,
+                if_unmodified_since: unmodified_since,
+                key,
+                part_number,
+                range,
+                request_payer: _,
+                response_cache_control,
+                response_content_disposition,
+                response_content_encoding,
+                response_content_language,
+                response_content_type,
+                response_expires,
+                sse_customer_algorithm: None,
+                sse_customer_key: None,
+                sse_customer_key_md5: None,
+                version_id: version,
+            } = input
+            else {
+                return Err(unsupported());
+            };
+            let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+            let (object, properties) = find_object(&tree, &key, version.as_deref()).await?;
+            let conditions = ReadConditions {
+                matches,
+                differs,
+                modified_since,
+                unmodified_since,
+            };
+            conditions.check(&object)?;
+            let range = range.filter(|_| self.is_range_current(&object));
+            let selected = select(&tree, &object, range, part_number).await?;
+            let content_range = selected.content_range(&object);
+            let sums = checksum_mode.map(|_| selected.checksum).unwrap_or_default();
+            let headers = ObjectHeaders::of(&properties);
+            let output = with_checksum!(
+                sums,
+                $output {
+                    accept_ranges: Some("bytes".to_owned()),
+                    cache_control: response_cache_control.or(headers.cache_control),
+                    checksum_type: sums.checksum_type,
+                    content_disposition: response_content_disposition
+                        .or(headers.content_disposition),
+                    content_encoding: response_content_encoding.or(headers.content_encoding),
+                    content_language: response_content_language.or(headers.content_language),
+                    content_length: Some(size(selected.range.end - selected.range.start)),
+                    content_range,
+                    content_type: response_content_type.or(headers.content_type),
+                    e_tag: Some(e_tag(&object)),
+                    expires: response_expires.or(headers.expires),
+                    last_modified: Some(last_modified(&object)),
+                    metadata: headers.metadata,
+                    parts_count: selected.parts,
+                    version_id: version_id(&tree, &object),
+                    ..$output::default()
+                }
+            );
+            if let count @ 1.. = properties.tags.len() {
+                self.added.lock().insert(TAG_COUNT, count.into());
             }
-        };
-        Ok((tree, object))
-    }
-}
-
-/// Parts cannot be told apart once they are an object.
-fn whole_parts(number: Option<i32>) -> S3Result<()> {
-    match number {
-        None | Some(1) => Ok(()),
-        Some(_) => Err(answer!(NotImplemented, "objects are not read by parts")),
-    }
-}
-
-/// The bytes that are wanted, and how they are announced.
-fn range_of(
-    wanted: Option<WantedRange>,
-    object: &FoundObject,
-) -> S3Result<(Range<u64>, Option<String>)> {
-    let size = object.version.size;
-    let Some(wanted) = wanted else {
-        return Ok((0..size, None));
+            let found = FoundBytes {
+                tree,
+                object,
+                range: selected.range,
+            };
+            Ok((found, output))
+        }
     };
-    let range = wanted.check(size).map_err(|_| answer!(InvalidRange))?;
-    let shown = format!(
-        "bytes {}-{}/{size}",
-        range.start,
-        range.end.saturating_sub(1)
-    );
-    Ok((range, Some(shown)))
+}
+
+/// What GET adds to HEAD.
+struct FoundBytes {
+    tree: ObjectTree,
+    object: FoundObject,
+    range: Range<u64>,
+}
+
+impl S3Call {
+    read_operation!(describe_for_get, GetObjectInput, GetObjectOutput);
+    read_operation!(describe_for_head, HeadObjectInput, HeadObjectOutput);
+
+    pub async fn get_object(&self, input: GetObjectInput) -> S3Result<GetObjectOutput> {
+        let (found, output) = self.describe_for_get(input).await?;
+        let bytes = found.tree.stream(&found.object, found.range).await;
+        Ok(GetObjectOutput {
+            body: Some(StreamingBlob::wrap(SyncStream::new(
+                bytes.map_err(s3_error)?,
+            ))),
+            ..output
+        })
+    }
+
+    pub async fn head_object(&self, input: HeadObjectInput) -> S3Result<HeadObjectOutput> {
+        Ok(self.describe_for_head(input).await?.1)
+    }
+
+    /// A client that resumes a download with `If-Range` gets the whole object if that has changed.
+    fn is_range_current(&self, object: &FoundObject) -> bool {
+        self.headers.get(IF_RANGE).is_none_or(|seen| {
+            *seen == format!("\"{}\"", e_tag(object).value())
+                || *seen == http_date(&last_modified(object))
+        })
+    }
+}
+
+/// The current object of a key, or one of its versions, with its record and its properties.
+pub(super) async fn find_object(
+    tree: &ObjectTree,
+    key: &str,
+    version: Option<&str>,
+) -> S3Result<(FoundObject, ObjectProperties)> {
+    let key = ObjectKey::new(key).map_err(|_| answer!(NoSuchKey))?;
+    let mut object = match version.map(parse_version).transpose()? {
+        None => match tree.find(&key).await {
+            Err(ObjectError::NotFound { .. }) => return Err(deleted(tree, &key).await?),
+            found => found.map_err(s3_error)?,
+        },
+        Some(id) => match tree.version(&key, id).await.map_err(s3_error)? {
+            Some(KeyVersion::Object(object)) => object,
+            Some(KeyVersion::Marker { id, .. }) => {
+                let refusal = answer!(MethodNotAllowed, "the version is a delete marker");
+                return Err(of_marker(refusal, id));
+            }
+            None => return Err(answer!(NoSuchVersion, "'{key}' has no version {id}")),
+        },
+    };
+    let properties = tree.describe(&mut object).await.map_err(s3_error)?;
+    Ok((object, properties))
+}
+
+pub(super) fn parse_version(text: &str) -> S3Result<VersionId> {
+    let parsed = text.parse();
+    parsed.map_err(|_| answer!(InvalidArgument, "this server has no such version ids"))
+}
+
+/// The answer for a key without an object. It names the delete marker, if there is one.
+async fn deleted(tree: &ObjectTree, key: &ObjectKey) -> S3Result<S3Error> {
+    let missing = answer!(NoSuchKey, "there is no object '{key}'");
+    if tree.versioning() != Versioning::Off {
+        let mut entries = tree.history(key).await.map_err(s3_error)?.entries;
+        entries.truncate(1);
+        let newest = tree.resolve(key.as_str(), &entries).await;
+        if let [KeyVersion::Marker { id, .. }] = newest.map_err(s3_error)?.as_slice() {
+            return Ok(of_marker(missing, *id));
+        }
+    }
+    Ok(missing.with_header(DELETE_MARKER, "false"))
+}
+
+fn of_marker(error: S3Error, id: VersionId) -> S3Error {
+    let error = error.with_header(DELETE_MARKER, "true");
+    error.with_header(VERSION_ID, &id.to_string())
+}
+
+impl SelectedBytes {
+    fn content_range(&self, object: &FoundObject) -> Option<String> {
+        let (Range { start, end }, size) = (&self.range, object.version.size);
+        (self.is_partial && start < end).then(|| format!("bytes {start}-{}/{size}", end - 1))
+    }
+}
+
+async fn select(
+    tree: &ObjectTree,
+    object: &FoundObject,
+    range: Option<WantedRange>,
+    part: Option<i32>,
+) -> S3Result<SelectedBytes> {
+    let size = object.version.size;
+    let whole = SelectedBytes {
+        range: 0..size,
+        is_partial: range.is_some() || part.is_some(),
+        parts: None,
+        checksum: shown_of(object),
+    };
+    match (range, part) {
+        (None, None) => Ok(whole),
+        (None, Some(number)) => select_part(tree, object, number, whole).await,
+        (Some(wanted), None) => match wanted.check(size) {
+            Ok(range) if range == whole.range => Ok(whole),
+            Ok(range) => Ok(SelectedBytes {
+                range,
+                checksum: Checksum::default(),
+                ..whole
+            }),
+            // The common runtime of AWS learns from these fields that an object is empty.
+            Err(_) => Err(answer!(InvalidRange, "the range is not within the object")
+                .with_field("RangeRequested", &wanted.to_header_string())
+                .with_field("ActualObjectSize", &size.to_string())
+                .with_header(CONTENT_RANGE, &format!("bytes */{size}"))),
+        },
+        (Some(_), Some(_)) => Err(answer!(InvalidRequest, "give a range or a part number")),
+    }
+}
+
+/// An object that was written in one piece has one part.
+async fn select_part(
+    tree: &ObjectTree,
+    object: &FoundObject,
+    number: i32,
+    whole: SelectedBytes,
+) -> S3Result<SelectedBytes> {
+    let Ok(at @ 0..10_000) = usize::try_from(number.saturating_sub(1)) else {
+        return Err(answer!(
+            InvalidArgument,
+            "parts have numbers from 1 to 10000"
+        ));
+    };
+    let parts = tree.parts_of(object).await.map_err(s3_error)?;
+    let Some(part) = parts.get(at) else {
+        if at == 0 {
+            return Ok(whole);
+        }
+        return Err(answer!(InvalidPart, "the object has no part {number}"));
+    };
+    let start: u64 = parts[..at].iter().map(|part| part.size).sum();
+    Ok(SelectedBytes {
+        range: start..start + part.size,
+        is_partial: true,
+        parts: i32::try_from(parts.len()).ok(),
+        checksum: shown_of_part(object, part),
+    })
 }

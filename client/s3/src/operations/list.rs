@@ -1,29 +1,22 @@
 //! Listing objects.
 
-use eggs_object_store::{KeyEntry, KeyListing, ObjectTree, PrefixMode};
+use eggs_object_store::{KeyEntry, KeyListing, ObjectTree};
 use s3s::dto::{
-    CommonPrefix, EncodingType, ListObjectsInput, ListObjectsOutput, ListObjectsV2Input,
-    ListObjectsV2Output, Object, ObjectStorageClass,
+    CommonPrefix, ListObjectsInput, ListObjectsOutput, ListObjectsV2Input, ListObjectsV2Output,
+    Object, ObjectStorageClass, Owner,
 };
-use s3s::{S3Request, S3Result, s3_error as answer};
+use s3s::{S3Result, s3_error as answer};
 
-use crate::object_service::ObjectService;
+use crate::checksums::{algorithm_of, stored, type_of};
+use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::translate::{e_tag, encoded, key_of, last_modified, size, token_of};
+use crate::translate::{KeyEncoding, e_tag, key_of, last_modified, size, token_of};
 
 /// Most entries of a page, as in S3.
 const PAGE_MAX: i32 = 1000;
 
-/// What both versions of the request ask for.
-struct WantedPage<'a> {
-    prefix: &'a str,
-    after: &'a str,
-    delimiter: Option<&'a str>,
-    max: i32,
-    encoding: Option<&'a EncodingType>,
-}
-
 /// Part of a listing.
+#[derive(Default)]
 struct ListedPage {
     objects: Vec<Object>,
     prefixes: Vec<CommonPrefix>,
@@ -31,143 +24,147 @@ struct ListedPage {
     last: Option<String>,
 }
 
-impl ObjectService {
-    pub async fn list_first(
-        &self,
-        request: S3Request<ListObjectsInput>,
-    ) -> S3Result<ListObjectsOutput> {
-        let input = request.input;
-        let tree = self
-            .bucket(request.credentials.as_ref(), &input.bucket)
-            .await?;
-        let encoding = input.encoding_type;
-        let wanted = WantedPage {
-            prefix: input.prefix.as_deref().unwrap_or_default(),
-            after: input.marker.as_deref().unwrap_or_default(),
-            delimiter: input.delimiter.as_deref(),
-            max: page_size(input.max_keys)?,
-            encoding: encoding.as_ref(),
-        };
-        let page = list(&tree, &wanted).await?;
-        let max = wanted.max;
-        let encode = |text: Option<String>| {
-            text.map(|text| encoded(text, encoding.as_ref()))
-                .transpose()
-        };
+impl S3Call {
+    pub async fn list_objects(&self, input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
+        let ListObjectsInput {
+            bucket,
+            delimiter,
+            encoding_type,
+            expected_bucket_owner,
+            marker,
+            max_keys,
+            optional_object_attributes: _, // only archived objects have a restore status
+            prefix,
+            request_payer: _,
+        } = input;
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
+        let (prefix, marker) = (prefix.unwrap_or_default(), marker.unwrap_or_default());
+        let delimiter = delimiter.filter(|text| !text.is_empty());
+        let listing = listing_of(&prefix, &marker, &delimiter, max);
+        let page = list(&tree, listing, encoding, self.owner()).await?;
         Ok(ListObjectsOutput {
-            name: Some(input.bucket),
-            prefix: encode(Some(input.prefix.unwrap_or_default()))?,
-            marker: encode(Some(input.marker.unwrap_or_default()))?,
+            name: Some(bucket),
+            // Clients do not decode the prefix of this version of the request.
+            prefix: Some(prefix),
+            marker: Some(encoding.apply(marker)),
             max_keys: Some(max),
             is_truncated: Some(page.last.is_some()),
             contents: Some(page.objects),
             common_prefixes: Some(page.prefixes),
-            delimiter: encode(input.delimiter)?,
-            next_marker: encode(page.last)?,
-            encoding_type: encoding,
-            ..ListObjectsOutput::default()
+            delimiter: encoding.map(delimiter),
+            next_marker: encoding.map(page.last),
+            encoding_type,
+            request_charged: None,
         })
     }
 
-    pub async fn list_second(
+    pub async fn list_objects_v2(
         &self,
-        request: S3Request<ListObjectsV2Input>,
+        input: ListObjectsV2Input,
     ) -> S3Result<ListObjectsV2Output> {
-        let input = request.input;
-        let tree = self
-            .bucket(request.credentials.as_ref(), &input.bucket)
-            .await?;
-        let after = match &input.continuation_token {
+        let ListObjectsV2Input {
+            bucket,
+            continuation_token,
+            delimiter,
+            encoding_type,
+            expected_bucket_owner,
+            fetch_owner,
+            max_keys,
+            optional_object_attributes: _, // only archived objects have a restore status
+            prefix,
+            request_payer: _,
+            start_after,
+        } = input;
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
+        let after = match continuation_token.as_deref() {
+            None | Some("") => start_after.clone().unwrap_or_default(),
             Some(token) => key_of(token)?,
-            None => input.start_after.clone().unwrap_or_default(),
         };
-        let encoding = input.encoding_type;
-        let wanted = WantedPage {
-            prefix: input.prefix.as_deref().unwrap_or_default(),
-            after: &after,
-            delimiter: input.delimiter.as_deref(),
-            max: page_size(input.max_keys)?,
-            encoding: encoding.as_ref(),
-        };
-        let page = list(&tree, &wanted).await?;
-        let max = wanted.max;
-        let count = page.objects.len() + page.prefixes.len();
-        let encode = |text: Option<String>| {
-            text.map(|text| encoded(text, encoding.as_ref()))
-                .transpose()
-        };
+        let prefix = prefix.unwrap_or_default();
+        let delimiter = delimiter.filter(|text| !text.is_empty());
+        let owner = self.owner().filter(|_| fetch_owner == Some(true));
+        let listing = listing_of(&prefix, &after, &delimiter, max);
+        let page = list(&tree, listing, encoding, owner).await?;
         Ok(ListObjectsV2Output {
-            name: Some(input.bucket),
-            prefix: encode(Some(input.prefix.unwrap_or_default()))?,
+            name: Some(bucket),
+            prefix: Some(encoding.apply(prefix)),
             max_keys: Some(max),
-            key_count: i32::try_from(count).ok(),
-            continuation_token: input.continuation_token,
+            key_count: i32::try_from(page.objects.len() + page.prefixes.len()).ok(),
+            continuation_token,
             is_truncated: Some(page.last.is_some()),
             next_continuation_token: page.last.as_deref().map(token_of),
             contents: Some(page.objects),
             common_prefixes: Some(page.prefixes),
-            delimiter: encode(input.delimiter)?,
-            start_after: encode(input.start_after)?,
-            encoding_type: encoding,
-            ..ListObjectsV2Output::default()
+            delimiter: encoding.map(delimiter),
+            start_after: encoding.map(start_after),
+            encoding_type,
+            request_charged: None,
         })
-    }
-}
-
-pub(super) fn prefix_mode(delimiter: Option<&str>) -> S3Result<PrefixMode> {
-    match delimiter {
-        None | Some("") => Ok(PrefixMode::Open),
-        Some("/") => Ok(PrefixMode::Rolled),
-        Some(_) => Err(answer!(NotImplemented, "the only delimiter is '/'")),
     }
 }
 
 pub(super) fn page_size(wanted: Option<i32>) -> S3Result<i32> {
     match wanted.unwrap_or(PAGE_MAX) {
-        negative if negative < 0 => Err(answer!(InvalidArgument, "max-keys is negative")),
+        ..0 => Err(answer!(InvalidArgument, "the size of a page is negative")),
         size => Ok(size.min(PAGE_MAX)),
     }
 }
 
-async fn list(tree: &ObjectTree, wanted: &WantedPage<'_>) -> S3Result<ListedPage> {
-    let mode = prefix_mode(wanted.delimiter)?;
-    let mut page = ListedPage {
-        objects: Vec::new(),
-        prefixes: Vec::new(),
-        last: None,
-    };
-    if wanted.max == 0 {
-        return Ok(page);
+/// One more entry than the page has shows whether the listing goes on.
+pub(super) fn listing_of<'a>(
+    prefix: &'a str,
+    after: &'a str,
+    delimiter: &'a Option<String>,
+    max: i32,
+) -> KeyListing<'a> {
+    KeyListing {
+        prefix,
+        after,
+        delimiter: delimiter.as_deref().unwrap_or_default(),
+        wanted: max as usize + 1,
     }
-    let listing = KeyListing {
-        prefix: wanted.prefix,
-        after: wanted.after,
-        mode,
-    };
+}
+
+async fn list(
+    tree: &ObjectTree,
+    listing: KeyListing<'_>,
+    encoding: KeyEncoding,
+    owner: Option<Owner>,
+) -> S3Result<ListedPage> {
+    let mut page = ListedPage::default();
     let mut walk = tree.list(listing).await.map_err(s3_error)?;
-    let (mut last, mut left) = (None, wanted.max);
-    while let Some(entry) = walk.next().await.map_err(s3_error)? {
-        if left == 0 {
-            page.last = last;
-            break;
-        }
-        left -= 1;
-        last = Some(entry.key().to_owned());
+    let mut last = None;
+    for left in (0..listing.wanted - 1).rev() {
+        let Some(entry) = walk.next().await.map_err(s3_error)? else {
+            return Ok(page);
+        };
+        last = (left == 0).then(|| entry.key().to_owned());
         match entry {
-            KeyEntry::Object(object) => page.objects.push(Object {
-                e_tag: Some(e_tag(object.version)),
-                last_modified: Some(last_modified(&object)),
-                size: Some(size(object.version.size)),
-                storage_class: Some(ObjectStorageClass::from_static(
-                    ObjectStorageClass::STANDARD,
-                )),
-                key: Some(encoded(object.key, wanted.encoding)?),
-                ..Object::default()
-            }),
+            KeyEntry::Object(object) => {
+                let method = stored(&object).map(|checksum| checksum.method);
+                let class = ObjectStorageClass::from_static(ObjectStorageClass::STANDARD);
+                page.objects.push(Object {
+                    checksum_algorithm: method.map(|method| vec![algorithm_of(method)]),
+                    checksum_type: method.map(type_of),
+                    e_tag: Some(e_tag(&object)),
+                    last_modified: Some(last_modified(&object)),
+                    owner: owner.clone(),
+                    restore_status: None,
+                    size: Some(size(object.version.size)),
+                    storage_class: Some(class),
+                    key: Some(encoding.apply(object.key)),
+                });
+            }
             KeyEntry::Prefix(prefix) => page.prefixes.push(CommonPrefix {
-                prefix: Some(encoded(prefix, wanted.encoding)?),
+                prefix: Some(encoding.apply(prefix)),
             }),
+            KeyEntry::History(_) => {} // only listings of versions have them
         }
+    }
+    if walk.next().await.map_err(s3_error)?.is_some() {
+        page.last = last;
     }
     Ok(page)
 }

@@ -1,87 +1,161 @@
-//! Listing the uploads that are neither completed nor given up.
+//! Listing the uploads that are neither completed nor given up, and their parts.
 
-use eggs_object_store::{OpenUpload, PrefixMode};
+use eggs_object_store::{KeyListing, ListedUpload, common_prefix};
+use s3s::S3Result;
 use s3s::dto::{
-    CommonPrefix, ListMultipartUploadsInput, ListMultipartUploadsOutput, MultipartUpload,
+    CommonPrefix, Initiator, ListMultipartUploadsInput, ListMultipartUploadsOutput, ListPartsInput,
+    ListPartsOutput, MultipartUpload, Part, StorageClass,
 };
-use s3s::{S3Request, S3Result};
 
-use super::list::{page_size, prefix_mode};
-use crate::object_service::ObjectService;
+use super::list::{listing_of, page_size};
+use super::uploads::open_upload;
+use crate::checksums::{algorithm_of, shown_of, type_of, with_checksum};
+use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::translate::{encoded, timestamp};
+use crate::translate::{KeyEncoding, e_tag, last_modified, size, timestamp};
+use crate::unsupported::unsupported;
 
-impl ObjectService {
-    pub async fn list_uploads(
+impl S3Call {
+    pub async fn list_multipart_uploads(
         &self,
-        request: S3Request<ListMultipartUploadsInput>,
+        input: ListMultipartUploadsInput,
     ) -> S3Result<ListMultipartUploadsOutput> {
-        let input = request.input;
-        let tree = self
-            .bucket(request.credentials.as_ref(), &input.bucket)
-            .await?;
-        let max = page_size(input.max_uploads)?;
+        let ListMultipartUploadsInput {
+            bucket,
+            delimiter,
+            encoding_type,
+            expected_bucket_owner,
+            key_marker,
+            max_uploads,
+            prefix,
+            request_payer: _,
+            upload_id_marker,
+        } = input;
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let (max, encoding) = (page_size(max_uploads)?, KeyEncoding::of(&encoding_type)?);
         let all = tree.open_uploads().await.map_err(s3_error)?;
-        let mut entries = entries(&all, &input)?;
+        let begin = prefix.as_deref().unwrap_or_default();
+        let after = key_marker.as_deref().unwrap_or_default();
+        let listing = listing_of(begin, after, &delimiter, max);
+        let mut entries = entries(&all, listing, upload_id_marker.as_deref());
         let is_truncated = max > 0 && entries.len() > max as usize;
         entries.truncate(max as usize);
-        let encode = |text: Option<&str>| {
-            text.map(|text| encoded(text.into(), input.encoding_type.as_ref()))
-                .transpose()
-        };
         let (mut prefixes, mut uploads) = (Vec::new(), Vec::new());
         for (key, upload) in &entries {
-            let key = encode(Some(key))?;
+            let key = Some(encoding.apply((*key).to_owned()));
             match upload {
                 None => prefixes.push(CommonPrefix { prefix: key }),
                 Some(upload) => uploads.push(MultipartUpload {
                     key,
                     upload_id: Some(upload.id.to_string()),
                     initiated: Some(timestamp(upload.began.into())),
+                    initiator: self.initiator(),
+                    owner: self.owner(),
+                    storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),
                     ..MultipartUpload::default()
                 }),
             }
         }
         let (next_key, next_upload) = entries.pop().filter(|_| is_truncated).unzip();
         Ok(ListMultipartUploadsOutput {
-            bucket: Some(input.bucket),
-            prefix: encode(input.prefix.as_deref())?,
-            delimiter: encode(input.delimiter.as_deref())?,
-            key_marker: encode(input.key_marker.as_deref())?,
-            upload_id_marker: input.upload_id_marker,
+            bucket: Some(bucket),
+            prefix: encoding.map(prefix),
+            delimiter: encoding.map(delimiter),
+            key_marker: encoding.map(key_marker),
+            upload_id_marker,
             max_uploads: Some(max),
             is_truncated: Some(is_truncated),
-            next_key_marker: encode(next_key)?,
+            next_key_marker: encoding.map(next_key.map(str::to_owned)),
             next_upload_id_marker: next_upload.flatten().map(|upload| upload.id.to_string()),
             common_prefixes: Some(prefixes),
             uploads: Some(uploads),
-            encoding_type: input.encoding_type,
+            encoding_type,
             request_charged: None,
+        })
+    }
+
+    pub async fn list_parts(&self, input: ListPartsInput) -> S3Result<ListPartsOutput> {
+        let ListPartsInput {
+            bucket,
+            expected_bucket_owner,
+            key,
+            max_parts,
+            part_number_marker,
+            request_payer: _,
+            sse_customer_algorithm: None,
+            sse_customer_key: None,
+            sse_customer_key_md5: None,
+            upload_id,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let upload = open_upload(&tree, &key, &upload_id).await?;
+        let (after, max) = (
+            part_number_marker.unwrap_or_default(),
+            page_size(max_parts)?,
+        );
+        let found = upload.parts().await.map_err(s3_error)?.into_iter();
+        let found = found.map(|(number, part)| {
+            let sums = shown_of(&part);
+            with_checksum!(
+                sums,
+                Part {
+                    e_tag: Some(e_tag(&part)),
+                    last_modified: Some(last_modified(&part)),
+                    part_number: i32::try_from(number).ok(),
+                    size: Some(size(part.version.size)),
+                }
+            )
+        });
+        let mut parts: Vec<Part> = found
+            .filter(|part| part.part_number > Some(after))
+            .collect();
+        let is_truncated = max > 0 && parts.len() > max as usize;
+        parts.truncate(max as usize);
+        Ok(ListPartsOutput {
+            bucket: Some(bucket),
+            checksum_algorithm: upload.checksum().map(algorithm_of),
+            checksum_type: upload.checksum().map(type_of),
+            initiator: self.initiator(),
+            is_truncated: Some(is_truncated),
+            key: Some(key),
+            max_parts: Some(max),
+            next_part_number_marker: parts.last().and_then(|last| last.part_number),
+            owner: self.owner(),
+            part_number_marker: Some(after),
+            parts: Some(parts),
+            storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),
+            upload_id: Some(upload_id),
+            ..ListPartsOutput::default()
+        })
+    }
+
+    fn initiator(&self) -> Option<Initiator> {
+        self.owner().map(|owner| Initiator {
+            display_name: owner.display_name,
+            id: owner.id,
         })
     }
 }
 
 /// The keys after the markers with their uploads, and common prefixes without one.
 fn entries<'a>(
-    all: &'a [OpenUpload],
-    input: &ListMultipartUploadsInput,
-) -> S3Result<Vec<(&'a str, Option<&'a OpenUpload>)>> {
-    let prefix = input.prefix.as_deref().unwrap_or_default();
-    let after = input.key_marker.as_deref().unwrap_or_default();
-    let mode = prefix_mode(input.delimiter.as_deref())?;
-    let entry = |upload: &'a OpenUpload| {
-        Some(match (mode, upload.key.strip_prefix(prefix)?.find('/')) {
-            (PrefixMode::Rolled, Some(slash)) => (&upload.key[..=prefix.len() + slash], None),
-            (PrefixMode::Rolled, None) | (PrefixMode::Open, _) => {
-                (upload.key.as_str(), Some(upload))
-            }
-        })
-    };
-    let mut entries: Vec<_> = all.iter().filter_map(entry).collect();
-    entries.dedup();
-    entries.retain(|(key, upload)| match (upload, &input.upload_id_marker) {
-        (Some(upload), Some(id)) if *key == after => upload.id.to_string() > *id,
-        _ => *key > after,
+    all: &'a [ListedUpload],
+    listing: KeyListing<'_>,
+    id_marker: Option<&str>,
+) -> Vec<(&'a str, Option<&'a ListedUpload>)> {
+    let all = all.iter().filter(|one| one.key.starts_with(listing.prefix));
+    let entries = all.map(|upload| {
+        let common = common_prefix(&upload.key, listing.prefix, listing.delimiter);
+        common.map_or((upload.key.as_str(), Some(upload)), |common| (common, None))
     });
-    Ok(entries)
+    let mut entries: Vec<_> = entries.collect();
+    entries.dedup();
+    entries.retain(|(key, upload)| match (upload, id_marker) {
+        (Some(upload), Some(id)) if *key == listing.after => upload.id.to_string().as_str() > id,
+        _ => *key > listing.after,
+    });
+    entries
 }

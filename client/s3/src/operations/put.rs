@@ -1,81 +1,96 @@
 //! Writing objects.
 
+use s3s::S3Result;
 use s3s::dto::{PutObjectInput, PutObjectOutput};
-use s3s::{S3Request, S3Result, s3_error as answer};
 
-use crate::checked_body::CheckedBody;
-use crate::conditions::put_condition;
-use crate::object_service::{ObjectService, object_key};
+use super::tags::tags_of_header;
+use crate::checked_body::ExpectedSums;
+use crate::checksums::{kind_of, shown_of, with_checksum};
+use crate::conditions::WriteConditions;
+use crate::object_service::{S3Call, object_key};
 use crate::s3_errors::s3_error;
-use crate::translate::{ObjectHeaders, e_tag, size};
-use crate::unsupported::refuse_unsupported;
+use crate::translate::{ObjectHeaders, e_tag, new_version_id};
+use crate::unsupported::{check_storage, unsupported};
 
-impl ObjectService {
+impl S3Call {
     /// Streams an object. If the client goes away, or a sum is wrong, readers never see it.
-    pub async fn write_object(
-        &self,
-        request: S3Request<PutObjectInput>,
-    ) -> S3Result<PutObjectOutput> {
-        refuse_unsupported(&request.headers)?;
-        let input = request.input;
-        let condition = put_condition(input.if_match, input.if_none_match)?;
-        if input.write_offset_bytes.is_some() {
-            return Err(answer!(NotImplemented, "objects are not appended to"));
-        }
-        let tree = self
-            .bucket(request.credentials.as_ref(), &input.bucket)
-            .await?;
-        let mut body = CheckedBody::new(input.body, request.headers, request.trailing_headers);
-        if let Some(directory) = input.key.strip_suffix('/') {
-            return self.mark_directory(&tree, directory, body).await;
-        }
-        let attributes = ObjectHeaders {
-            cache_control: input.cache_control,
-            content_disposition: input.content_disposition,
-            content_encoding: input.content_encoding,
-            content_language: input.content_language,
-            content_type: input.content_type,
-            metadata: input.metadata,
-        }
-        .into_attributes();
-        let key = object_key(&input.key)?;
-        let mut writer = tree.begin(&key, &attributes).await.map_err(s3_error)?;
-        while let Some(bytes) = body.next().await? {
-            writer.write(&bytes).await.map_err(s3_error)?;
-        }
-        let object = writer.finish(condition).await.map_err(s3_error)?;
-        Ok(PutObjectOutput {
-            e_tag: Some(e_tag(object.version)),
-            size: Some(size(object.version.size)),
-            version_id: Some(object.version.to_string()),
-            checksum_crc32: body.verified.checksum_crc32,
-            checksum_crc32c: body.verified.checksum_crc32c,
-            checksum_crc64nvme: body.verified.checksum_crc64nvme,
-            checksum_sha1: body.verified.checksum_sha1,
-            checksum_sha256: body.verified.checksum_sha256,
-            ..PutObjectOutput::default()
-        })
-    }
-
-    /// An empty object whose key ends with `/` is how some clients make a directory.
-    async fn mark_directory(
-        &self,
-        tree: &eggs_object_store::ObjectTree,
-        directory: &str,
-        mut body: CheckedBody,
-    ) -> S3Result<PutObjectOutput> {
-        while let Some(bytes) = body.next().await? {
-            if !bytes.is_empty() {
-                return Err(answer!(
-                    InvalidArgument,
-                    "a key that ends with '/' stands for a directory"
-                ));
+    pub async fn put_object(&self, input: PutObjectInput) -> S3Result<PutObjectOutput> {
+        let PutObjectInput {
+            acl,
+            body,
+            bucket,
+            bucket_key_enabled: None | Some(false),
+            cache_control,
+            checksum_algorithm,
+            checksum_crc32: _,
+            checksum_crc32c: _,
+            checksum_crc64nvme: _,
+            checksum_sha1: _,
+            checksum_sha256: _,
+            content_disposition,
+            content_encoding,
+            content_language,
+            content_length: _,
+            content_md5: _,
+            content_type,
+            expected_bucket_owner,
+            expires,
+            grant_full_control: None,
+            grant_read: None,
+            grant_read_acp: None,
+            grant_write_acp: None,
+            if_match: matches,
+            if_none_match: differs,
+            key,
+            metadata,
+            object_lock_legal_hold_status: None,
+            object_lock_mode: None,
+            object_lock_retain_until_date: None,
+            request_payer: _,
+            sse_customer_algorithm: None,
+            sse_customer_key: None,
+            sse_customer_key_md5: None,
+            ssekms_encryption_context: None,
+            ssekms_key_id: None,
+            server_side_encryption: None,
+            storage_class,
+            tagging,
+            website_redirect_location: None,
+            write_offset_bytes: None,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        check_storage(acl, storage_class)?;
+        let headers = ObjectHeaders {
+            cache_control,
+            content_disposition,
+            content_encoding,
+            content_language,
+            content_type,
+            expires,
+            metadata,
+        };
+        let properties = headers.into_properties(tags_of_header(tagging)?);
+        let expected = ExpectedSums::of(&self.headers)?;
+        let kind = expected.kind().or(kind_of(checksum_algorithm)?);
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let key = object_key(&key)?;
+        let mut writer = tree.begin(&key, &properties).await.map_err(s3_error)?;
+        let body = (body, self.trailers.as_ref());
+        let sums = expected.receive(body, kind, &mut writer).await?;
+        writer.set_digest(sums.digest(kind), &[]);
+        let conditions = WriteConditions { matches, differs };
+        let object = conditions.finish(&tree, &key, &mut writer).await?;
+        let sums = shown_of(&object);
+        Ok(with_checksum!(
+            sums,
+            PutObjectOutput {
+                checksum_type: sums.checksum_type,
+                e_tag: Some(e_tag(&object)),
+                version_id: new_version_id(&tree, &object),
+                ..PutObjectOutput::default()
             }
-        }
-        match tree.make_subtree(&object_key(directory)?).await {
-            Ok(()) | Err(eggs_object_store::ObjectError::Exists { .. }) => {}
-            Err(error) => return Err(s3_error(error)),
-        }
-        Ok(PutObjectOutput::default())
+        ))
     }
 }

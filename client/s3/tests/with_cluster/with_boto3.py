@@ -51,7 +51,8 @@ def body(bucket, key, **kwargs):
 def buckets():
     s3.create_bucket(Bucket="data")
     s3.create_bucket(Bucket="empty")
-    refused("BucketAlreadyOwnedByYou", s3.create_bucket, Bucket="data")
+    s3.create_bucket(Bucket="data")
+    refused("BucketAlreadyOwnedByYou", s3.create_bucket, Bucket="data", CreateBucketConfiguration={"LocationConstraint": "here"})
     assert [bucket["Name"] for bucket in s3.list_buckets()["Buckets"]] == ["data", "empty"]
     s3.delete_bucket(Bucket="empty")
     refused("NoSuchBucket", s3.list_objects_v2, Bucket="empty")
@@ -102,9 +103,8 @@ def conditions():
     refused(304, s3.get_object, **key, IfNoneMatch=head["ETag"])
     refused(304, s3.get_object, **key, IfModifiedSince=head["LastModified"])
     assert s3.get_object(**key, IfUnmodifiedSince=head["LastModified"])["Body"].read() == b"2"
-    # The old version is there as long as snapshots are kept.
-    assert s3.get_object(**key, VersionId=first["VersionId"])["Body"].read() == b"1"
-    refused("NoSuchVersion", s3.get_object, **key, VersionId="x")
+    assert "VersionId" not in first
+    refused("InvalidArgument", s3.get_object, **key, VersionId="x")
 
 
 def listings():
@@ -189,6 +189,7 @@ def listed(verb, size, fields, **query):
 
 def versions():
     s3.create_bucket(Bucket="old")
+    s3.put_bucket_versioning(Bucket="old", VersioningConfiguration={"Status": "Enabled"})
     keys = ["a b", "a b", "a b", "dir/gone", "dir/gone", "z"]
     ids = [s3.put_object(Bucket="old", Key=key, Body=str(at))["VersionId"] for at, key in enumerate(keys)]
     s3.delete_object(Bucket="old", Key="dir/gone")
@@ -198,7 +199,8 @@ def versions():
         assert [(entry["Key"], entry["VersionId"], entry["IsLatest"]) for entry in found] == expected, found
         found, prefixes = listed("list_object_versions", size, ["Versions", "CommonPrefixes"], Bucket="old", Delimiter="/")
         assert (len(found), prefixes) == (4, [{"Prefix": "dir/"}]), (found, prefixes)
-    refused("NotImplemented", s3.delete_object, Bucket="old", Key="a b", VersionId=ids[0])
+    s3.delete_object(Bucket="old", Key="a b", VersionId=ids[2])
+    assert body("old", "a b") == b"1"
     s3.delete_object(Bucket="old", Key=marker["Key"], VersionId=marker["VersionId"])
     assert body("old", "dir/gone") == b"4"
     page = s3.list_object_versions(Bucket="old", Prefix="dir/")

@@ -7,8 +7,8 @@ use std::time::Duration;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{FilePlace, HeldInode, InodeHolder, ShardQuery, ShardReply, SnapshotKey};
 use eggs_proto::{
-    AccessProblem, AccessRight, ClientIdentity, Cookie, DEPTH_MAX, DirectoryUse, InodeId, Refusal,
-    Time,
+    AccessProblem, AccessRight, ClientIdentity, Cookie, DEPTH_MAX, DirectoryUse, InodeId,
+    InvalidArgument, LIST_ENTRIES_MAX, Refusal, Time,
 };
 
 use super::permissions::PermissionCheck;
@@ -20,6 +20,8 @@ use crate::parents::{ParentView, TimedValue, remember};
 pub(super) const STALE: Duration = Duration::from_secs(5);
 /// Old versions of a name to look at.
 const VERSIONS_MAX: u32 = 64;
+/// Pages of snapshots in which to look for a delete marker.
+const MARKER_PAGES_MAX: usize = 32;
 
 /// What a process knows about directories. All times are measured from any fixed moment.
 #[derive(Debug, Default)]
@@ -108,6 +110,7 @@ impl<'a> AccessCheck<'a> {
                 AccessNeed::Draft(file, new) => modes.draft(*file, *new),
                 AccessNeed::Displace(entry) => modes.displace(entry),
                 AccessNeed::Restore(dir, inode) => modes.restore(*dir, *inode),
+                AccessNeed::Marker(entry, inode) => check_marker(&modes, entry, *inode),
                 AccessNeed::Unrestricted => Err(modes.denied(AccessProblem::Request, None)),
                 AccessNeed::Inode(inode, used, _) => match held {
                     Some(held) => self.use_inode(view, (*inode, *used), held),
@@ -195,6 +198,45 @@ impl<'a> AccessCheck<'a> {
         remember(&mut view.held, (dir, file), given, self.began);
         Ok(())
     }
+}
+
+/// Permits only a delete marker of the name. Its number never becomes that of a file.
+///
+/// The absence of an inode would prove nothing, because a client can guess the next number.
+fn check_marker(
+    modes: &PermissionCheck<'_>,
+    entry: &EntryName,
+    inode: InodeId,
+) -> Result<(), AccessStop> {
+    modes.restore_any(entry.dir)?;
+    let denied = || modes.denied(AccessProblem::Request, None);
+    if modes.lookup(entry)? == Some(inode) {
+        return Err(denied());
+    }
+    let mut after = SnapshotKey {
+        hash: entry.name.hash_in(entry.dir),
+        name: entry.name.clone(),
+        created: Time(0),
+    };
+    for page in 0..MARKER_PAGES_MAX {
+        let query = ShardQuery::Snapshots {
+            dir: entry.dir,
+            after: Some(after),
+            limit: [VERSIONS_MAX, LIST_ENTRIES_MAX][page.min(1)],
+        };
+        let Some(ShardReply::Snapshots { snapshots, more }) = modes.answer(query)? else {
+            return Err(Refusal::NotFound.into());
+        };
+        let mut of_name = snapshots.iter().filter(|old| old.key.name == entry.name);
+        if let Some(found) = of_name.find(|old| old.inode == inode) {
+            return found.kind.is_marker().then_some(()).ok_or_else(denied);
+        }
+        match snapshots.last() {
+            Some(last) if *more && last.key.name == entry.name => after = last.key.clone(),
+            Some(_) | None => return Err(Refusal::NoSnapshot.into()),
+        }
+    }
+    Err(Refusal::Invalid(InvalidArgument::List).into())
 }
 
 /// Returns true if a file is an old version of a name.

@@ -7,10 +7,10 @@ use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::registry::RegistryRequest;
 use eggs_proto::shard::{
     AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
-    CreateWithExtent, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace, Publish,
-    PublishTarget, RemoveXattr, RenameDentry, RenewDraft, ReserveFiles, ReserveName, SaveDraft,
-    SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest,
-    ShareExtents, UndeleteFile, UnlinkFile,
+    CreateWithExtent, DiscardVersion, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace,
+    MarkDeleted, Publish, PublishTarget, RemoveXattr, RenameDentry, RenewDraft, ReserveFiles,
+    ReserveName, SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q,
+    ShardRequest, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind};
 
@@ -44,6 +44,8 @@ pub enum AccessNeed {
     Displace(EntryName),
     /// The sticky bit of a directory does not protect this old version.
     Restore(InodeId, InodeId),
+    /// This number is a delete marker of the name, and the sticky bit protects no old version.
+    Marker(EntryName, InodeId),
     /// Restricted clients have no right to this.
     Unrestricted,
 }
@@ -142,6 +144,8 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         // A walk leads only downwards. The shard ends it where a mode could forbid it.
         Q::Lookup { dir, .. } | Q::Walk { dir, .. } | Q::Tree { dir } => inside(*dir, Search),
         Q::List { dir, .. } | Q::Snapshots { dir, .. } => inside(*dir, List),
+        // The shard leaves out the values of files that the client may not read.
+        Q::ListSorted(listing) => inside(listing.dir, List),
         Q::Directory { dir } | Q::DirectoryAtLevel { dir, .. } => vec![Directory(*dir, Read)],
         // The shard leaves out values of extended attributes that the client may not read.
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
@@ -233,6 +237,15 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             vec![AccessNeed::Restore(*dir, *inode)],
         ]
         .concat(),
+        C::MarkDeleted(MarkDeleted { dir, name, .. }) => displacing(*dir, [name]),
+        // Discarding a file shortens its retention, which only a policy may do.
+        C::DiscardVersion(DiscardVersion {
+            dir, name, inode, ..
+        }) => {
+            let (dir, name) = (*dir, name.clone());
+            let marker = AccessNeed::Marker(EntryName { dir, name }, *inode);
+            [inside(dir, Change), vec![marker]].concat()
+        }
         C::Rename(RenameDentry {
             dir,
             source,

@@ -174,6 +174,11 @@ impl PermissionCheck<'_> {
         Ok(())
     }
 
+    /// The sticky bit of a directory protects none of its old versions.
+    pub fn restore_any(&self, dir: InodeId) -> Result<(), AccessStop> {
+        self.forbid_if(self.is_sticky(dir)?)
+    }
+
     fn is_sticky(&self, dir: InodeId) -> Result<bool, AccessStop> {
         let is_sticky = |own: &Ownership| own.is_sticky_for(self.identity);
         let find = |view: &_, since| closed_if(view, (dir, since), is_sticky);

@@ -90,11 +90,13 @@ pub enum FindingCode {
     SharedExtent,
     /// The list of the drafts of a directory or file is wrong.
     DraftIndex,
+    /// The index of names lacks a row, or has a stray one.
+    NameIndex,
 }
 
 impl FindingCode {
     /// All codes.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 39] = [
         Self::InodeOnWrongShard,
         Self::NameWithoutDirectory,
         Self::NameMisplaced,
@@ -133,6 +135,7 @@ impl FindingCode {
         Self::CarriedAttributes,
         Self::SharedExtent,
         Self::DraftIndex,
+        Self::NameIndex,
     ];
 
     /// Its stable name, and its effect.
@@ -181,6 +184,7 @@ impl FindingCode {
                 "draft-index",
                 "other hosts may see a closed file late, or rmdir may be refused",
             ),
+            Self::NameIndex => ("name-index", "listings through S3 may be wrong"),
             Self::XattrWithoutInode => ("xattr-without-inode", "space that is never freed"),
             Self::XattrsTooLarge => ("xattrs-too-large", "listing them may fail"),
             Self::UsageCounters => ("usage-counters", "wrong usage"),
@@ -448,6 +452,13 @@ pub enum ShardRepair {
         /// The names on other shards that have a reference, in order of these.
         foreign: Vec<ForeignName>,
     },
+    /// Adds or removes one row of the index of names, as dentries and snapshots demand. → `Done`
+    NameIndex {
+        /// The shard.
+        shard: ShardId,
+        /// The key of the row, from a finding. At most `SORT_BOUND_BYTES_MAX` bytes.
+        key: Vec<u8>,
+    },
 }
 
 impl ShardRepair {
@@ -468,7 +479,7 @@ impl ShardRepair {
             | Self::DeadlineIndex { file, .. }
             | Self::References { file, .. }
             | Self::Owners { file, .. } => file.shard(),
-            Self::Recount { shard, .. } => *shard,
+            Self::Recount { shard, .. } | Self::NameIndex { shard, .. } => *shard,
         }
     }
 }
@@ -496,6 +507,7 @@ impl ShardRepair {
             | Self::EndName { .. }
             | Self::Carry { .. }
             | Self::InodeDates { .. }
+            | Self::NameIndex { .. }
             | Self::NameDates { .. } => None,
         }
     }

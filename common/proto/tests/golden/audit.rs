@@ -64,6 +64,7 @@ fn finding_codes() {
         35 carried-attributes
         36 shared-extent
         37 draft-index
+        38 name-index
     "#]]
     .assert_eq(&text);
 }
@@ -77,7 +78,7 @@ fn repairs() {
             ForgetReport, ReportAgain, Carry,
             EndName,
             InodeDates, NameDates,
-            References,
+            References, NameIndex,
         ],
         [
             ShardRepair::Directory { dir: DIR },
@@ -110,6 +111,7 @@ fn repairs() {
                     is_current: true,
                 }],
             },
+            ShardRepair::NameIndex { shard, key: vec![1] },
         ],
         expect![[r#"
             Directory 008184808080808004
@@ -128,6 +130,7 @@ fn repairs() {
             InodeDates 0d8186808080808008
             NameDates 0e8184808080808004016e
             References 0f818680808080800802010301
+            NameIndex 10010101
         "#]]
     );
     pin!(

@@ -37,6 +37,7 @@ fn shard_replies() {
         owned: true,
         collecting: false,
         reference: None,
+        kind: eggs_proto::shard::SnapshotKind::Discarded,
     };
     let transient = TransientInfo {
         file: FILE,
@@ -81,7 +82,7 @@ fn shard_replies() {
             Inodes, Garbage, Usage, Transient, Placed, Linked, Progress, DentryLocked, Walked,
             Started, Reserved, Xattr, Xattrs, Audit, Tree, TreesTaken, TreeAudit, Shared, Leased,
             Committed, LockConflict, Recall, Watched,
-            Owners,
+            Owners, Sorted,
         ],
         [
             ShardReply::Done,
@@ -125,6 +126,16 @@ fn shard_replies() {
             ShardReply::Recall(Some(RecallId(1))),
             ShardReply::Watched(Vec::new()),
             ShardReply::Owners(shard::FileOwners { stage: shard::FileStage::Moved, dirs: vec![FILE] }),
+            ShardReply::Sorted(shard::SortedPage {
+                own: ATTRIBUTES,
+                own_xattr: Some(vec![1]),
+                entries: vec![shard::SortedEntry {
+                    name: crate::values::name(),
+                    dentry: Some(DENTRY),
+                    xattr: Some(vec![2]),
+                }],
+                more,
+            }),
         ],
         expect![[r#"
             Done 00
@@ -134,7 +145,7 @@ fn shard_replies() {
             Target 040101
             Extents 05011d1e02000101018020010a090b0101818680808080800811
             Directory 0681868080808080081112021314152c2e303281868080808080088184808080808004000101
-            Snapshots 07011b016e1c0101818680808080800801000001
+            Snapshots 07011b016e1c010181868080808080080100000101
             Transients 0801818680808080800801020178018184808080808004016e0101
             Inodes 0901818680808080800801
             Garbage 0a01090a80200b01000101010181868080808080080101000180200101020302010100018020010405
@@ -160,6 +171,7 @@ fn shard_replies() {
             Recall 1e0101
             Watched 1f00
             Owners 2002018186808080808008
+            Sorted 2181868080808080081112021314152c2e3032818680808080800801010101016e0181868080808080081a0001010201
         "#]]
     );
 }

@@ -40,7 +40,7 @@ fn shard_queries() {
             Lookup, Stat, List, ReadLink, Extents, Directory, Snapshots, VisitTransients,
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
             Audit, Tree, AuditTrees, DirectoryAtLevel, TestLock,
-            Owners,
+            Owners, ListSorted,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -65,6 +65,14 @@ fn shard_queries() {
             ShardQuery::DirectoryAtLevel { dir: DIR, level: eggs_proto::FeatureLevel(2) },
             ShardQuery::TestLock { file: FILE, client: 1, wanted: LOCK },
             ShardQuery::Owners { file: FILE },
+            ShardQuery::ListSorted(shard::SortedListing {
+                dir: DIR,
+                prefix: vec![1],
+                from: vec![2],
+                scope: shard::NameScope::WithOld,
+                xattr: xattr_name(),
+                limit,
+            }),
         ],
         expect![[r#"
             Lookup 008184808080808004016e
@@ -89,6 +97,7 @@ fn shard_queries() {
             DirectoryAtLevel 13818480808080800402
             TestLock 1481868080808080080101020301
             Owners 158186808080808008
+            ListSorted 168184808080808004010101020103752e7801
         "#]]
     );
 }
@@ -187,7 +196,7 @@ fn shard_changes() {
             SetLocks, Commit, SaveDraft, RenewDraft, EndDraft, WatchFiles, SettleAbandoned,
             ConvertExtent,
             MarkBlocks,
-            RelinkExtent, DiscardUnnamed,
+            RelinkExtent, DiscardUnnamed, MarkDeleted, DiscardVersion,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -297,6 +306,12 @@ fn shard_changes() {
             ShardChange::DiscardUnnamed(eggs_proto::shard::DiscardUnnamed {
                 relinks: 1, blocks: vec![crate::values::FACTS],
             }),
+            ShardChange::MarkDeleted(eggs_proto::shard::MarkDeleted {
+                dir, name: name(), expected: Some(FILE), kind: eggs_proto::shard::MarkerKind::Null,
+            }),
+            ShardChange::DiscardVersion(eggs_proto::shard::DiscardVersion {
+                dir, name: name(), inode: FILE, since: Time(1),
+            }),
         ],
         expect![[r#"
             CreateTransient 008184808080808004a4030c0d011b000178
@@ -361,6 +376,8 @@ fn shard_changes() {
             MarkBlocks 3b818680808080800801010a00
             RelinkExtent 3c818680808080800801010201818680808080800804
             DiscardUnnamed 3d0101090a80200b
+            MarkDeleted 3e8184808080808004016e01818680808080800801
+            DiscardVersion 3f8184808080808004016e818680808080800801
         "#]]
     );
 }

@@ -5,11 +5,11 @@ use eggs_cluster::Deadline;
 use eggs_cluster::access::{AccessNeed, needs};
 use eggs_host::not_read;
 use eggs_proto::shard::{
-    DirectoryInfo, HeldInode, ShardCall, ShardQuery, ShardReply, ShardRequest,
+    DirectoryInfo, HeldInode, ShardCall, ShardQuery, ShardReply, ShardRequest, SortedPage,
 };
 use eggs_proto::{
     AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, FeatureLevel,
-    GroupId, InodeId, Refusal, ShardId, decode_request,
+    GroupId, InodeId, Ownership, Refusal, ShardId, decode_request,
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::Peer;
@@ -63,6 +63,10 @@ impl ShardService {
             ShardReply::Xattrs(mut all) if self.hides_values(node, identity, &call)? => {
                 all.iter_mut().for_each(|xattr| xattr.value.clear());
                 Ok(ShardReply::Xattrs(all))
+            }
+            ShardReply::Sorted(mut page) if identity.obeys_modes() => {
+                hide_unreadable_values(identity, &mut page);
+                Ok(ShardReply::Sorted(page))
             }
             reply => Ok(reply),
         }
@@ -164,6 +168,17 @@ impl ShardService {
         info.policies = policies.into_values().collect();
         info.parent = dir;
         Ok(info)
+    }
+}
+
+/// Removes the extended attributes of files that the identity may not read. An identity that may
+/// list a directory may also read its extended attributes.
+fn hide_unreadable_values(identity: &ClientIdentity, page: &mut SortedPage) {
+    for entry in &mut page.entries {
+        let attributes = entry.dentry.and_then(|dentry| dentry.attributes);
+        if !attributes.is_some_and(|found| Ownership::from(&found).is_readable_by(identity)) {
+            entry.xattr = None;
+        }
     }
 }
 

@@ -99,6 +99,18 @@ pub fn switch(c: &mut Cluster, identity: &ClientIdentity) -> Client {
     std::mem::replace(&mut c.client, Cluster::restricted(identity.clone()))
 }
 
+/// A sorted listing with the values of `user.note`.
+pub fn list_sorted(dir: InodeId) -> Q {
+    Q::ListSorted(eggs_proto::shard::SortedListing {
+        dir,
+        prefix: Vec::new(),
+        from: Vec::new(),
+        scope: eggs_proto::shard::NameScope::WithOld,
+        xattr: eggs_proto::XattrName::new("user.note").unwrap(),
+        limit: 100,
+    })
+}
+
 /// All reads that name a directory or file.
 fn reads(dir: InodeId, file: InodeId) -> Vec<Q> {
     let name = at(dir, "f").name;
@@ -108,6 +120,7 @@ fn reads(dir: InodeId, file: InodeId) -> Vec<Q> {
         Q::Lookup { dir, name },
         Q::Walk { dir, names },
         Q::List { dir, after, limit },
+        list_sorted(dir),
         Q::Directory { dir },
         Q::DirectoryAtLevel {
             dir,

@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    FilePlace, Replace, SetAttributes, ShardQuery as Q, ShardReply, ShardRequest, Snapshot,
-    UndeleteFile, UnlinkFile,
+    DiscardVersion, FilePlace, MarkDeleted, MarkerKind, Replace, SetAttributes, ShardQuery as Q,
+    ShardReply, ShardRequest, Snapshot, UndeleteFile, UnlinkFile,
 };
-use eggs_proto::{AccessRight, AttributeChange, InodeId, Refusal};
+use eggs_proto::{AccessRight, AttributeChange, InodeId, Refusal, Time};
 
 use crate::cluster::{Cluster, at};
 use crate::identities::{BOUND, ROOT, create, identity, is_denied, query, switch};
@@ -93,6 +93,39 @@ async fn a_restricted_client_restores_only_where_it_may_write() {
     };
     c.run(restore).await.unwrap();
     assert_eq!(c.lookup(&at(*own, "below")).await, Ok(own_below.inode));
+    c.stop_all().await;
+}
+
+#[tokio::test]
+async fn a_restricted_client_discards_no_version() {
+    let mut c = Cluster::start(1, 1).await;
+    let dir = c.mkdir(at(ROOT, "own")).await.unwrap();
+    let name = at(dir, "file").name;
+    let old = create(&mut c, dir, "file").await.unwrap();
+    let unlink = UnlinkFile {
+        dir,
+        name: name.clone(),
+        expected: None,
+    };
+    c.change(dir, unlink).await.unwrap();
+    let current = create(&mut c, dir, "file").await.unwrap();
+    switch(&mut c, &identity(&[(dir, AccessRight::Write)], &[]));
+    for inode in [old, current] {
+        let discard = DiscardVersion {
+            dir,
+            name: name.clone(),
+            inode,
+            since: Time(0),
+        };
+        is_denied(c.change(dir, discard).await, "a version");
+    }
+    let outside = MarkDeleted {
+        dir: ROOT,
+        name,
+        expected: None,
+        kind: MarkerKind::Numbered,
+    };
+    is_denied(c.change(ROOT, outside).await, "a marker outside");
     c.stop_all().await;
 }
 

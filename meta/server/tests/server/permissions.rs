@@ -15,7 +15,9 @@ use eggs_proto::{
 
 use crate::cluster::{ATTRIBUTES, Cluster, at};
 use crate::drafts::{new_content, save, terms};
-use crate::identities::{BOUND, ROOT, commit, create_as, identity, is_denied, lock, query, switch};
+use crate::identities::{
+    BOUND, ROOT, commit, create_as, identity, is_denied, list_sorted, lock, query, switch,
+};
 
 const ME: u32 = 1000;
 const OTHER: u32 = 2000;
@@ -118,7 +120,12 @@ async fn files_are_read_as_their_modes_say() {
         files.push((file, is_readable));
     }
     switch(&mut c, &me());
-    for (inode, is_readable) in files {
+    let Ok(ShardReply::Sorted(page)) = query(&c, ROOT.shard(), list_sorted(ROOT)).await else {
+        panic!("no listing");
+    };
+    assert_eq!(page.entries.len(), files.len());
+    for (entry, (inode, is_readable)) in page.entries.iter().zip(files) {
+        assert_eq!(entry.xattr.is_some(), is_readable);
         query(&c, inode.shard(), Q::Stat { inode }).await.unwrap();
         let listed = query(&c, inode.shard(), Q::ListXattrs { inode }).await;
         let has_value = matches!(listed, Ok(ShardReply::Xattrs(all)) if !all[0].value.is_empty());
@@ -145,6 +152,7 @@ async fn a_closed_directory_hides_all_below_it() {
         .await
         .unwrap();
     is_denied(list(&c, home).await, "list");
+    is_denied(query(&c, home.shard(), list_sorted(home)).await, "sorted");
     is_denied(list(&c, below).await, "list below");
     is_denied(read(&c, near).await, "a file in it");
     is_denied(read(&c, far).await, "a file below it");

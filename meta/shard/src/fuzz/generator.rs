@@ -300,6 +300,7 @@ impl ChangeGenerator {
 
     pub(super) fn change(&mut self, bench: &Bench) -> C {
         match self.below(9) {
+            5 if self.below(8) == 0 => self.list_change(bench),
             7..=8 => self.version_change(bench),
             6 => self.healing(bench),
             0..=1 => self.content_change(bench),
@@ -677,7 +678,7 @@ impl ChangeGenerator {
         let shard = ShardId(u8::from(self.below(9) == 0));
         let (file, dir) = (self.inode(), self.dir());
         let known = self.dir();
-        match self.below(13) {
+        match self.below(14) {
             0 => ShardRepair::Directory { dir },
             1 => ShardRepair::File { file },
             2 => ShardRepair::ServiceIndex {
@@ -712,6 +713,10 @@ impl ChangeGenerator {
             11 => ShardRepair::Carry {
                 dir,
                 name: self.name(),
+            },
+            12 => ShardRepair::NameIndex {
+                shard,
+                key: crate::keys::name_row(dir, &self.name(), crate::keys::NameRow::File),
             },
             _ => ShardRepair::GoOn { inode: dir },
         }

@@ -10,8 +10,8 @@ use eggs_machine::{ApplyContext, Fault, MemoryStore, StateMachine};
 use eggs_proto::audit::AuditCursor;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    DirectoryCursor, Lease, LeasedName, LeasedNames, NewTransient, ShardChange as C,
-    ShardQuery as Q, ShardReply, StartedFile, Touched,
+    DirectoryCursor, Lease, LeasedName, LeasedNames, NameScope, NewTransient, ShardChange as C,
+    ShardQuery as Q, ShardReply, SortedListing, StartedFile, Touched,
 };
 use eggs_proto::{
     BlockId, BlockServiceId, Cookie, InodeId, NameHash, ShardId, Time, decode, encode,
@@ -92,6 +92,14 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
             name: generator.xattr(),
         },
         Q::ListXattrs { inode },
+        Q::ListSorted(SortedListing {
+            dir,
+            prefix: vec![generator.number() as u8; generator.below(2) as usize],
+            from: generator.name().as_bytes().to_vec(),
+            scope: [NameScope::Current, NameScope::WithOld][generator.below(2) as usize],
+            xattr: generator.xattr(),
+            limit,
+        }),
         Q::Audit {
             after: Some(AuditCursor(generator.number().to_le_bytes().to_vec())),
             limit,

@@ -1,13 +1,13 @@
-//! Generates commits, drafts and locks.
+//! Generates commits, drafts, locks, delete markers and discards.
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AbandonedStep, CommitContent, ContentChange, CreateTransient, DestroyTransient, DraftAccess,
-    DraftFate, DraftTerms, EndDraft, ExtentProofs, KeepOld, LastContent, LockKind, LockRange,
-    LockSpace, NewContent, RenewDraft, SaveDraft, SetLocks, SettleAbandoned, ShardChange as C,
-    ShardQuery, ShardReply, TransientInfo, WatchFiles,
+    AbandonedStep, CommitContent, ContentChange, CreateTransient, DestroyTransient, DiscardVersion,
+    DraftAccess, DraftFate, DraftTerms, EndDraft, ExtentProofs, KeepOld, LastContent, LockKind,
+    LockRange, LockSpace, MarkDeleted, MarkerKind, NewContent, RenewDraft, SaveDraft, SetLocks,
+    SettleAbandoned, ShardChange as C, ShardQuery, ShardReply, TransientInfo, WatchFiles,
 };
-use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, ShardId};
+use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, ShardId, Time};
 
 use super::generator::ChangeGenerator;
 use crate::draft_terms;
@@ -83,6 +83,27 @@ impl ChangeGenerator {
                 locks: (0..self.below(3)).map(|_| self.range()).collect(),
             }),
         }
+    }
+
+    /// A change of the list of versions of a name.
+    pub(super) fn list_change(&mut self, bench: &Bench) -> C {
+        let (dir, key, old) = self.snapshot();
+        let name = key.name;
+        let current = self.known(bench, dir, &name);
+        if self.below(3) == 0 {
+            return C::MarkDeleted(MarkDeleted {
+                dir,
+                name,
+                expected: Some(current).filter(|_| self.below(3) == 0),
+                kind: [MarkerKind::Numbered, MarkerKind::Null][self.below(2) as usize],
+            });
+        }
+        C::DiscardVersion(DiscardVersion {
+            dir,
+            name,
+            inode: [current, old][self.below(2) as usize],
+            since: [Time(0), key.created][self.below(2) as usize],
+        })
     }
 
     fn commit(

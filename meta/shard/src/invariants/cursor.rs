@@ -39,6 +39,8 @@ pub(super) enum AuditStage {
     Sharers { from: Vec<u8> },
     /// The lists of drafts.
     Drafts { from: Vec<u8> },
+    /// The index of names.
+    Names { from: Vec<u8> },
     /// The audit is complete.
     End,
 }

@@ -44,7 +44,7 @@ impl AuditWalk<'_> {
         })?;
         Ok(match rest {
             Some(from) => AuditStage::Drafts { from },
-            None => AuditStage::End,
+            None => AuditStage::Names { from: Vec::new() },
         })
     }
 }

@@ -19,6 +19,7 @@ mod drafts;
 mod extents;
 mod indexes;
 mod inode;
+mod name_index;
 mod names;
 mod sums;
 mod tally;

@@ -12,6 +12,7 @@ use crate::keys;
 use crate::records::{
     CacheOwner, CachedAttributes, DentryRecord, DentryTarget, InodeRecord, SnapshotRecord,
 };
+use crate::state::{dentry_rows, snapshot_row};
 
 /// Approximate size of a name on a page without its text, in bytes.
 const NAME_BYTES: usize = 60;
@@ -36,6 +37,9 @@ impl AuditWalk<'_> {
         let held = record.lock.is_some() || reserved;
         tally.dentry(&record, held);
         let in_place = self.check_place(dir_record, dir, (hash, &name));
+        if in_place {
+            self.check_name_rows(dir, &name, dentry_rows(&record))?;
+        }
         let entry = || EntryName {
             dir,
             name: name.clone(),
@@ -92,7 +96,9 @@ impl AuditWalk<'_> {
         let record: SnapshotRecord = from_bytes(value)?;
         self.spend(NAME_BYTES + key.name.as_bytes().len());
         tally.snapshots += 1;
-        self.check_place(dir_record, dir, (key.hash, &key.name));
+        if self.check_place(dir_record, dir, (key.hash, &key.name)) {
+            self.check_name_rows(dir, &key.name, snapshot_row(&key, &record).as_slice())?;
+        }
         // The collector removes a directory before its snapshot.
         if record.owned && !record.inode.is_directory() {
             self.check_inode(dir, &key.name, record.inode)?;

@@ -143,14 +143,11 @@ fn nothing_is_wrong_with_a_sound_state() {
 fn names_are_compared_with_directories() {
     let mut sample = Sample::new();
     let key = sample.dentry_key(sample.dir, "small");
-    let lost = sample
-        .bench
-        .store
-        .get(keys::DENTRIES, &key)
-        .unwrap()
-        .unwrap();
+    let lost = sample.bench.store.get(keys::DENTRIES, &key);
+    let lost = lost.unwrap().unwrap();
     sample.delete(keys::DENTRIES, &key);
-    let codes = [Code::TreeSums, Code::DirectoryCounts, Code::FileOwners];
+    let counts = [Code::TreeSums, Code::DirectoryCounts];
+    let codes = [counts, [Code::NameIndex, Code::FileOwners]].concat();
     assert_eq!(sample.codes(), codes);
     sample.repair();
 
@@ -168,7 +165,7 @@ fn names_are_compared_with_directories() {
     sample.delete(keys::DENTRIES, &key);
     key[15] ^= 1;
     sample.bench.store.put(keys::DENTRIES, &key, &lost);
-    assert_eq!(sample.codes(), [Code::NameMisplaced]);
+    assert_eq!(sample.codes(), [Code::NameMisplaced, Code::NameIndex]);
 }
 
 #[test]

@@ -61,6 +61,7 @@ impl<'a> AuditWalk<'a> {
                 AuditStage::Services { from } => self.services(from)?,
                 AuditStage::Sharers { from } => self.sharers(from)?,
                 AuditStage::Drafts { from } => self.drafts(from)?,
+                AuditStage::Names { from } => self.name_rows(from)?,
                 AuditStage::End => {
                     self.compare_sums(cursor.began)?;
                     return Ok((self.page, None));

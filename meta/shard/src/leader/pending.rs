@@ -191,6 +191,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         Q::Lookup { dir, name } => named(*dir, name),
         Q::Walk { dir, names } => walked_to(*dir, names, reply),
         Q::List { dir, .. } | Q::Snapshots { dir, .. } => Some(DraftSubject::Directory(*dir)),
+        Q::ListSorted(listing) => Some(DraftSubject::Directory(listing.dir)),
         Q::Stat { inode }
         | Q::GetXattr { inode, .. }
         | Q::ListXattrs { inode }
@@ -231,6 +232,8 @@ fn subjects_of(change: &C) -> [Option<DraftSubject>; 2] {
         C::LockDentry(c) => named(c.dir, &c.name),
         C::LinkDirectory(c) => named(c.parent, &c.name),
         C::Undelete(c) => named(c.dir, &c.name),
+        C::MarkDeleted(c) => named(c.dir, &c.name),
+        C::DiscardVersion(c) => named(c.dir, &c.name),
         C::Publish(c) => match &c.target {
             PublishTarget::Name { dir, name, .. } | PublishTarget::Version { dir, name, .. } => {
                 named(*dir, name)

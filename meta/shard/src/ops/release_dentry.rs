@@ -9,7 +9,7 @@ use eggs_proto::shard::{ReleaseAction, ReleaseDentry, SnapshotKey};
 use eggs_proto::{InvalidArgument, Name, ReferenceId};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::records::{DentryRecord, DentryTarget, LockedFor, SnapshotRecord};
+use crate::records::{DentryRecord, DentryTarget, LockedFor};
 use crate::result::OpResult;
 use crate::state::{OpenDirectory, ShardState, SnapshotOwnership};
 
@@ -87,14 +87,7 @@ impl Operation for ReleaseDentry {
                     name: self.name,
                     created: now,
                 };
-                let snapshot = SnapshotRecord {
-                    inode: file,
-                    removed: now,
-                    removed_steady: state.steady,
-                    owned: true,
-                    collecting: false,
-                    reference: None,
-                };
+                let snapshot = state.old_version(file, now);
                 dir.set_snapshot(state, &key, Some(snapshot))?;
                 dir.close_untouched(state)?;
             }

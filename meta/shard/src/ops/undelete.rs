@@ -13,7 +13,7 @@
 //! The number of owners stays the same: first the snapshot owns the file, then the dentry.
 
 use eggs_proto::shard::{NewDentry, SnapshotKey, UndeleteFile};
-use eggs_proto::{InodeId, Refusal};
+use eggs_proto::{InodeId, Name, Refusal};
 
 use super::collect_snapshot::find;
 use crate::operation::{Growth, Operation, PeerRole};
@@ -33,15 +33,25 @@ impl Operation for UndeleteFile {
             return Err(Refusal::NeedsCoordinator.into());
         }
         dir.replace_existing(state, &self.name, self.replace)?;
-        dir.set_snapshot(state, &self.key, None)?;
-        dir.enter_target(state, &self.name, snapshot.target())?;
-        state.restored_name(snapshot.target())?;
+        restore_snapshot(state, &mut dir, (&self.key, snapshot), &self.name)?;
         dir.close(state)?;
         Ok(NewDentry {
             inode: self.inode,
             created: state.name_time,
         })
     }
+}
+
+/// Turns a restorable snapshot into the dentry of a free name.
+pub(super) fn restore_snapshot(
+    state: &mut ShardState<'_>,
+    dir: &mut OpenDirectory,
+    (key, snapshot): (&SnapshotKey, SnapshotRecord),
+    name: &Name,
+) -> OpResult<()> {
+    dir.set_snapshot(state, key, None)?;
+    dir.enter_target(state, name, snapshot.target())?;
+    state.restored_name(snapshot.target())
 }
 
 /// Refuses a snapshot that is gone, is being collected, or does not own its inode.

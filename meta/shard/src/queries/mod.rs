@@ -6,6 +6,7 @@ pub(crate) mod directory;
 pub(crate) mod extents;
 pub(crate) mod files_on_service;
 pub(crate) mod list;
+pub(crate) mod list_sorted;
 pub(crate) mod lookup;
 pub(crate) mod owners;
 mod page;

@@ -38,6 +38,11 @@ impl<T> ReplyPage<T> {
         ControlFlow::Continue(())
     }
 
+    /// The number of further entries that the limit permits.
+    pub(crate) const fn room(&self) -> usize {
+        self.limit.saturating_sub(self.entries.len())
+    }
+
     /// Ends the page and notes that more entries follow.
     pub(crate) fn stop(&mut self) -> ControlFlow<()> {
         self.more = true;

@@ -38,6 +38,7 @@ pub(crate) fn answer(
             owned: record.owned,
             collecting: record.collecting,
             reference: record.reference,
+            kind: record.kind,
         };
         Ok::<_, OpError>(page.add(snapshot, bytes))
     })?;

@@ -1,5 +1,6 @@
 //! Pins the bytes of stored values. They may change only with a new version number.
 
+use eggs_proto::shard::SnapshotKind;
 use eggs_proto::{
     BlockFacts, BlockId, BlockServiceId, BlockState, Checksum, ExtentBlock, ExtentBody,
     ExtentLayout, InlinePolicy, InodeKind, Scheme, ShardId, StorageClass,
@@ -145,6 +146,8 @@ fn names() {
         owned: true,
         collecting: false,
         reference: None,
+        kind: SnapshotKind::Version,
+        search_end: None,
     };
     check(&snapshot, expect!["01818480808080800401010100"]);
     let linked = SnapshotRecord {
@@ -152,6 +155,20 @@ fn names() {
         ..snapshot
     };
     check(&linked, expect!["0181848080808080040101020500"]);
+    let marker = |kind| SnapshotRecord {
+        owned: false,
+        kind,
+        ..snapshot
+    };
+    let (numbered, null) = (SnapshotKind::Marker, SnapshotKind::NullMarker);
+    check(&marker(numbered), expect!["01818480808080800401010300"]);
+    check(&marker(null), expect!["01818480808080800401010400"]);
+    let discarded = SnapshotRecord {
+        kind: SnapshotKind::Discarded,
+        search_end: Some(Time(7)),
+        ..linked
+    };
+    check(&discarded, expect!["018184808080808004010105010105010700"]);
     let dentry = DentryRecord {
         target: DentryTarget::Reference(FILE, ReferenceId(5)),
         created: Time(1),

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::shard::{Replace, SnapshotKey};
-use eggs_proto::{FileTime, InodeId, Name, Refusal};
+use eggs_proto::shard::{Replace, SnapshotKey, SnapshotKind};
+use eggs_proto::{FileTime, InodeId, Name, Refusal, Time};
 
+use super::name_index::{NameIndexChanges, dentry_rows, snapshot_row};
 use super::recount::{CountChange, CountedEntry, DirectoryPart, NameChange};
 use super::{FormerCacheOwner, NameCounts, ShardState, StateReader};
 use crate::keys;
@@ -60,6 +61,22 @@ impl StateReader<'_> {
     }
 }
 
+impl ShardState<'_> {
+    /// A new snapshot that owns its inode. Its age starts now.
+    pub(crate) const fn old_version(&self, inode: InodeId, removed: Time) -> SnapshotRecord {
+        SnapshotRecord {
+            inode,
+            removed,
+            removed_steady: self.steady,
+            owned: true,
+            collecting: false,
+            reference: None,
+            kind: SnapshotKind::Version,
+            search_end: None,
+        }
+    }
+}
+
 /// A directory that is being changed. Closing it writes the directory's own record.
 pub(crate) struct OpenDirectory {
     pub(crate) id: InodeId,
@@ -72,6 +89,8 @@ pub(crate) struct OpenDirectory {
     uncached: BTreeSet<InodeId>,
     /// Changes of names, for a running recount of the directory.
     changes: Vec<NameChange>,
+    /// Changes of the index of names. Closing the directory writes them.
+    index: NameIndexChanges,
 }
 
 impl OpenDirectory {
@@ -85,6 +104,7 @@ impl OpenDirectory {
             name_counts: BTreeMap::new(),
             uncached: BTreeSet::new(),
             changes: Vec::new(),
+            index: NameIndexChanges::default(),
         })
     }
 
@@ -107,6 +127,7 @@ impl OpenDirectory {
     pub(crate) fn close_untouched(self, state: &mut ShardState<'_>) -> OpResult<()> {
         state.recount_names(&self.changes)?;
         state.apply_name_counts(self.id, &self.name_counts)?;
+        self.index.write(state);
         let record = InodeRecord::Directory(self.record);
         Ok(state.put_over(self.id, Some(&self.stored), &record)?)
     }
@@ -145,6 +166,8 @@ impl OpenDirectory {
             dentry.as_ref().map(CountedEntry::from),
         );
         self.note(state, (DirectoryPart::Dentries, &key), old, new);
+        let rows = [&known, &dentry].map(|side| side.as_ref().map_or(&[][..], dentry_rows));
+        self.index.replace(self.id, name, rows);
         if let Some(known) = known {
             match known.target {
                 DentryTarget::Inode(inode) | DentryTarget::Reference(inode, _) => {
@@ -354,11 +377,7 @@ impl OpenDirectory {
             created: old.created,
         };
         let snapshot = SnapshotRecord {
-            inode,
-            removed,
-            removed_steady: state.steady,
             owned: ownership == SnapshotOwnership::Owned,
-            collecting: false,
             reference: match old.target {
                 DentryTarget::Reference(_, reference) if ownership == SnapshotOwnership::Owned => {
                     Some(reference)
@@ -368,6 +387,7 @@ impl OpenDirectory {
                 | DentryTarget::Placeholder
                 | DentryTarget::Writer(_) => None,
             },
+            ..state.old_version(inode, removed)
         };
         self.set_snapshot(state, &key, Some(snapshot))
     }
@@ -386,6 +406,9 @@ impl OpenDirectory {
             snapshot.as_ref().map(CountedEntry::from),
         );
         self.note(state, (DirectoryPart::Snapshots, &bytes), old, new);
+        let rows = [&known, &snapshot].map(|side| snapshot_row(key, side.as_ref()?));
+        let rows = rows.each_ref().map(Option::as_slice);
+        self.index.replace(self.id, &key.name, rows);
         if let Some(old) = known {
             lower(&mut self.record.snapshots)?;
             self.name_counts.entry(old.inode).or_default().old -= i64::from(old.owned);

@@ -16,7 +16,7 @@ use super::{
 use crate::ops::create_transient::shorten;
 use crate::records::{
     CacheOwner, CachedAttributes, DirectoryStatus, FileLifecycle, FileRecord, InodeRecord,
-    ReservedName, SnapshotRecord, TransientState,
+    ReservedName, TransientState,
 };
 use crate::result::OpResult;
 
@@ -244,14 +244,7 @@ impl ShardState<'_> {
             std::mem::swap(&mut key.created, &mut dentry.created);
             dir.set(self, &place.name, Some(dentry))?;
         }
-        let snapshot = SnapshotRecord {
-            inode: id,
-            removed: now,
-            removed_steady: self.steady,
-            owned: true,
-            collecting: false,
-            reference: None,
-        };
+        let snapshot = self.old_version(id, now);
         dir.set_snapshot(self, &key, Some(snapshot))?;
         dir.close_untouched(self)?;
         Ok(None)

@@ -13,6 +13,7 @@ mod holders;
 mod inodes;
 mod links;
 mod locks;
+mod name_index;
 mod name_time;
 #[cfg(feature = "next-level")]
 pub(crate) mod next_level;
@@ -23,6 +24,7 @@ mod scan;
 mod sharers;
 mod transient;
 mod trees;
+mod version_list;
 mod versions;
 mod xattrs;
 
@@ -46,12 +48,14 @@ pub(crate) use forwards::ForwardRecord;
 pub(crate) use holders::{has_reports, totals_of_file};
 pub(crate) use inodes::add;
 pub(crate) use links::References;
+pub(crate) use name_index::{dentry_rows, snapshot_row};
 pub(crate) use recount::RunningRecount;
 #[cfg(test)]
 pub(crate) use recount::{RecountPosition, ShardRecount};
 pub(crate) use scan::{KeyRange, visit};
 pub(crate) use transient::OpenTransient;
 pub(crate) use trees::{NameCounts, TreeChild, TreeDirty, TreeRecord, bytes_of, one};
+pub(crate) use version_list::{DiscardPlan, DiscardTarget};
 pub(crate) use versions::{OldContent, Replacement};
 
 /// Read access to the state.

@@ -44,7 +44,7 @@ impl ShardState<'_> {
 
 impl StateReader<'_> {
     /// Of the old versions of a name that were created before `end`, those that were removed last.
-    /// These are the last one that had the name, and the drafts that were set aside after it.
+    /// These are the last one that had the name, and the drafts and markers after it.
     pub(crate) fn last_versions(
         self,
         dir: InodeId,

@@ -6,7 +6,7 @@ use eggs_proto::{FeatureLevel, GroupId, ServiceState};
 use serde::{Deserialize, Serialize};
 
 /// Version of images and pieces. Other versions are refused.
-pub(super) const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 2;
 
 /// The metadata at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -198,8 +198,8 @@ mod tests {
             }
             assert!(BackupImage::decode(&text[..at]).is_err(), "{at}");
         }
-        let newer = BackupImage { format: 2, ..image };
+        let newer = BackupImage { format: 3, ..image };
         let why = BackupImage::decode(&newer.encode()).unwrap_err();
-        assert!(why.contains("format 2"), "{why}");
+        assert!(why.contains("format 3"), "{why}");
     }
 }

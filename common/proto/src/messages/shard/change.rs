@@ -16,6 +16,7 @@ use super::reply::{
     JobProgress, LockedDentry, NewDentry, NewTransient, PlacedBlock, ShardReply, SharedExtents,
     StartedFile,
 };
+use super::versioning::{DiscardVersion, MarkDeleted};
 use crate::audit::ShardRepair;
 use crate::cdc::EntryName;
 use crate::tree::{FileWatch, TreeReport};
@@ -104,6 +105,8 @@ macro_rules! shard_changes {
             MarkBlocks(MarkBlocks) -> (),
             RelinkExtent(RelinkExtent) -> (),
             DiscardUnnamed(DiscardUnnamed) -> (),
+            MarkDeleted(MarkDeleted) -> NewDentry,
+            DiscardVersion(DiscardVersion) -> (),
         }
     };
 }

@@ -12,7 +12,9 @@ mod place;
 mod query;
 mod relink;
 mod reply;
+mod sorted;
 mod touched;
+mod versioning;
 
 use serde::{Deserialize, Serialize};
 
@@ -37,7 +39,9 @@ pub use reply::{
     NewTransient, PlacedBlock, ShardReply, SharedExtents, Snapshot, StartedFile, TransientInfo,
     Usage,
 };
+pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use touched::Touched;
+pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, SnapshotKind};
 
 /// A request and the shard it is for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

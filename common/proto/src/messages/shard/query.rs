@@ -172,4 +172,6 @@ pub enum ShardQuery {
         /// The file.
         file: InodeId,
     },
+    /// A page of a directory in the order of names. → `Sorted`
+    ListSorted(super::SortedListing),
 }

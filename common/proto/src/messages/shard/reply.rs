@@ -8,6 +8,8 @@ use super::damage::FileOwners;
 use super::draft::RecallId;
 use super::lease::Lease;
 use super::lock::LockRange;
+use super::sorted::SortedPage;
+use super::versioning::SnapshotKind;
 use crate::audit::{AuditPage, TreeAuditPage};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
@@ -127,6 +129,8 @@ pub enum ShardReply {
     Watched(Vec<TreeReport>),
     /// Where the names of a file are.
     Owners(FileOwners),
+    /// A page of a directory in the order of names.
+    Sorted(SortedPage),
 }
 
 variants! {
@@ -145,6 +149,7 @@ variants! {
     Progress(JobProgress)
     Reserved(Vec<(InodeId, Cookie)>)
     Shared(SharedExtents)
+    Sorted(SortedPage)
     Started(StartedFile)
     Transient(NewTransient)
     Tree(TreeTotals)
@@ -251,7 +256,7 @@ pub struct Snapshot {
     pub removed: Time,
     /// The steady time of the shard at that moment. Its age counts from here.
     pub removed_steady: Time,
-    /// What it stands for; `None` for the mark that a deletion leaves.
+    /// What it stands for. No inode has the number of a delete marker.
     pub inode: InodeId,
     /// Whether the inode goes when this snapshot goes.
     pub owned: bool,
@@ -259,6 +264,8 @@ pub struct Snapshot {
     pub collecting: bool,
     /// The reference that it holds to a file of another shard with names in several directories.
     pub reference: Option<ReferenceId>,
+    /// Whether it is a version, a discarded version or a delete marker.
+    pub kind: SnapshotKind,
 }
 
 /// A file being written.

@@ -4,10 +4,10 @@
 use super::arguments::{Publish, PublishTarget};
 use super::{
     AbandonDirectory, AddName, ClearPolicy, CreateDirectory, CreateFile, CreateSymlink,
-    DetachDirectory, EndDraft, LinkDirectory, LockDentry, LockVersion, ReleaseDentry,
-    RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, RestoreDentry, ReviveDirectory,
-    SaveDraft, SetAttributes, SetPolicy, SetXattr, SettleDirectory, ShardChange as C, UndeleteFile,
-    UnlinkFile,
+    DetachDirectory, DiscardVersion, EndDraft, LinkDirectory, LockDentry, LockVersion, MarkDeleted,
+    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, RestoreDentry,
+    ReviveDirectory, SaveDraft, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
+    ShardChange as C, UndeleteFile, UnlinkFile,
 };
 use crate::InodeId;
 use crate::audit::ShardRepair;
@@ -58,6 +58,8 @@ impl Touched {
             | C::DetachDirectory(DetachDirectory { dir, .. })
             | C::SettleDirectory(SettleDirectory { dir, .. })
             | C::Undelete(UndeleteFile { dir, .. })
+            | C::MarkDeleted(MarkDeleted { dir, .. })
+            | C::DiscardVersion(DiscardVersion { dir, .. })
             | C::ReviveDirectory(ReviveDirectory { dir, .. })
             | C::RestoreDentry(RestoreDentry { dir, .. }) => Self::One(*dir),
             C::SetAttributes(SetAttributes { inode, .. })

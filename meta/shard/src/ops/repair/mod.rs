@@ -14,7 +14,7 @@ mod references;
 
 use eggs_proto::audit::ShardRepair;
 use eggs_proto::shard::ShardReply;
-use eggs_proto::{InodeId, InvalidArgument, Refusal};
+use eggs_proto::{InodeId, InvalidArgument, Refusal, SORT_BOUND_BYTES_MAX};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpReply;
@@ -62,6 +62,12 @@ impl Operation for ShardRepair {
             ShardRepair::Carry { dir, name } => cache_attributes::apply(state, dir, &name)?,
             ShardRepair::InodeDates { inode } => dates::of_inode(state, inode)?,
             ShardRepair::NameDates { dir, name } => return dates::of_name(state, dir, &name),
+            ShardRepair::NameIndex { key, .. } => {
+                if key.len() > SORT_BOUND_BYTES_MAX {
+                    return Err(InvalidArgument::List.into());
+                }
+                state.rewrite_name_row(&key)?;
+            }
             ShardRepair::ReportAgain { dir } => {
                 state.read().directory(dir)?;
                 if dir == InodeId::ROOT {

@@ -1,0 +1,347 @@
+//! The versions of a key: its object, and the snapshots of its name.
+
+use eggs_client::was_shown;
+use eggs_proto::shard::{Snapshot, SnapshotKind};
+use eggs_proto::{FileTime, InodeId, InodeKind, Time};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+
+use crate::object_error::failed;
+use crate::{
+    FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, VersionId, Versioning,
+};
+
+/// Versions that are described at the same time.
+const IN_FLIGHT: usize = 16;
+
+/// All versions and delete markers of a key, the newest one first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct KeyHistory {
+    /// The key.
+    pub key: String,
+    /// The entries. [`ObjectTree::resolve`] describes them.
+    pub entries: Vec<HistoryEntry>,
+}
+
+/// A version or delete marker that is not described yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HistoryEntry {
+    /// An object that was found under the key.
+    Found(FoundObject),
+    /// An old version or a delete marker.
+    Old(Snapshot),
+    /// The key has no object, although no marker follows this version.
+    Absence(Snapshot),
+}
+
+/// A described version or delete marker.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum KeyVersion {
+    /// A version, with its record.
+    Object(FoundObject),
+    /// A delete marker.
+    Marker {
+        /// Its id.
+        id: VersionId,
+        /// Its number in the history of the name.
+        inode: InodeId,
+        /// When the key was deleted.
+        time: FileTime,
+    },
+}
+
+impl KeyVersion {
+    /// Its id in a tree with versioning.
+    pub fn id(&self) -> VersionId {
+        match self {
+            Self::Object(object) => VersionId::of(object),
+            Self::Marker { id, .. } => *id,
+        }
+    }
+}
+
+impl HistoryEntry {
+    const fn inode(&self) -> InodeId {
+        match self {
+            Self::Found(object) => object.inode,
+            Self::Old(old) | Self::Absence(old) => old.inode,
+        }
+    }
+}
+
+/// Returns true for a version or a delete marker.
+fn is_listed(old: &Snapshot, since: Time) -> bool {
+    let is_file = old.inode.kind() == InodeKind::File;
+    old.removed > since
+        && match old.kind {
+            SnapshotKind::Version => is_file && old.owned && !old.collecting && was_shown(old),
+            SnapshotKind::Marker | SnapshotKind::NullMarker => true,
+            SnapshotKind::Discarded => false,
+        }
+}
+
+/// Puts together what three reads have found: the object before, the snapshots in the order of
+/// their removal, and the object after. A version that has become current in between, or has ceased
+/// to be, appears exactly once.
+fn merge(
+    before: Option<FoundObject>,
+    old: Vec<Snapshot>,
+    after: Option<FoundObject>,
+    since: Time,
+) -> Vec<HistoryEntry> {
+    let current = after.as_ref().map(|object| object.inode);
+    let before = before.filter(|object| {
+        Some(object.inode) != current && old.iter().all(|old| old.inode != object.inode)
+    });
+    let found = after.into_iter().chain(before).map(HistoryEntry::Found);
+    let old = old.into_iter().rev();
+    let old = old.filter(|old| is_listed(old, since) && Some(old.inode) != current);
+    let mut entries: Vec<_> = found.chain(old.map(HistoryEntry::Old)).collect();
+    if let Some(HistoryEntry::Old(newest)) = entries.first()
+        && newest.kind == SnapshotKind::Version
+    {
+        entries.insert(0, HistoryEntry::Absence(newest.clone()));
+    }
+    entries
+}
+
+impl ObjectTree {
+    /// The versions of a key. Without versioning, these are all old versions that the policy still
+    /// keeps. Of more than 65,536 old ones, the oldest are returned.
+    pub async fn history(&self, key: &ObjectKey) -> Result<KeyHistory, ObjectError> {
+        let before = self.current(key).await?;
+        let dir = self.directory(key.directories()).await;
+        let dir = dir.map_err(failed(key))?;
+        self.history_in(dir.filter(|_| !key.is_directory()), key, before)
+            .await
+    }
+
+    /// The same, if the caller has just seen the object and knows the directory.
+    pub(crate) async fn history_in(
+        &self,
+        dir: Option<InodeId>,
+        key: &ObjectKey,
+        before: Option<FoundObject>,
+    ) -> Result<KeyHistory, ObjectError> {
+        let old = match dir {
+            Some(dir) => self.client.history(dir, key.name()).await,
+            None => Ok(Vec::new()),
+        };
+        let old = old.map_err(failed(key))?;
+        let after = self.current(key).await?;
+        Ok(KeyHistory {
+            key: key.to_string(),
+            entries: merge(before, old, after, self.versioning.since()),
+        })
+    }
+
+    /// Describes entries of the history of a key. Leaves out those that were collected meanwhile.
+    pub async fn resolve(
+        &self,
+        key: &str,
+        entries: &[HistoryEntry],
+    ) -> Result<Vec<KeyVersion>, ObjectError> {
+        let each: Vec<_> = entries
+            .iter()
+            .map(|entry| self.resolve_one(key, entry))
+            .collect();
+        let all: Vec<_> = stream::iter(each).buffered(IN_FLIGHT).try_collect().await?;
+        Ok(all.into_iter().flatten().collect())
+    }
+
+    async fn resolve_one(
+        &self,
+        key: &str,
+        entry: &HistoryEntry,
+    ) -> Result<Option<KeyVersion>, ObjectError> {
+        let marker = |id, old: &Snapshot| {
+            let (inode, time) = (old.inode, old.removed.into());
+            Ok(Some(KeyVersion::Marker { id, inode, time }))
+        };
+        let mut object = match entry {
+            HistoryEntry::Found(object) => object.clone(),
+            HistoryEntry::Absence(old) => return marker(VersionId::Absence(old.inode), old),
+            HistoryEntry::Old(old) => match old.kind {
+                SnapshotKind::Marker => return marker(VersionId::Marker(old.inode), old),
+                SnapshotKind::NullMarker => return marker(VersionId::Null, old),
+                SnapshotKind::Version | SnapshotKind::Discarded => {
+                    let version = match self.client.stat(old.inode).await {
+                        Err(error) if error.is_not_found() => return Ok(None),
+                        found => found.map_err(failed(&key))?.content().into(),
+                    };
+                    FoundObject::new(key.to_owned(), old.inode, version, old.key.created.into())
+                }
+            },
+        };
+        match self.describe(&mut object).await {
+            Err(ObjectError::NotFound { .. }) => Ok(None),
+            described => described.map(|_| Some(KeyVersion::Object(object))),
+        }
+    }
+
+    /// Finds the version or marker with an id, and its position in a history.
+    pub async fn locate(
+        &self,
+        history: &KeyHistory,
+        id: VersionId,
+    ) -> Result<Option<(usize, KeyVersion)>, ObjectError> {
+        let likely = match id {
+            VersionId::Null => None,
+            VersionId::Content(version) => Some(version.id),
+            VersionId::Marker(inode) | VersionId::Absence(inode) => Some(inode),
+        };
+        let (mut order, others): (Vec<_>, Vec<_>) =
+            (0..history.entries.len()).partition(|at| Some(history.entries[*at].inode()) == likely);
+        // A content keeps its id when an edit moves it to another inode, so the inode is a hint.
+        if matches!(id, VersionId::Null | VersionId::Content(_)) {
+            order.extend(others);
+        }
+        let each = order.into_iter().map(|at| async move {
+            let version = self.resolve_one(&history.key, &history.entries[at]).await?;
+            Ok::<_, ObjectError>(version.map(|version| (at, version)))
+        });
+        let mut each = stream::iter(each.collect::<Vec<_>>()).buffered(IN_FLIGHT);
+        while let Some(found) = each.try_next().await? {
+            if let Some(found) = found.filter(|(_, version)| version.id() == id) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
+    /// The version or marker of a key that has an id. Without versioning, `null` is the only id.
+    pub async fn version(
+        &self,
+        key: &ObjectKey,
+        id: VersionId,
+    ) -> Result<Option<KeyVersion>, ObjectError> {
+        if self.versioning != Versioning::Off {
+            let found = self.locate(&self.history(key).await?, id).await?;
+            return Ok(found.map(|(_, version)| version));
+        }
+        match self.current(key).await? {
+            Some(object) if id == VersionId::Null => {
+                let entry = HistoryEntry::Found(object);
+                self.resolve_one(key.as_str(), &entry).await
+            }
+            Some(_) | None => Ok(None),
+        }
+    }
+
+    /// The object that has a key, or had it and is still kept. `NotFound` for a version of another
+    /// key. If its file has grown since, the object is the beginning of the file.
+    pub async fn find_version(
+        &self,
+        key: &ObjectKey,
+        version: ObjectVersion,
+    ) -> Result<FoundObject, ObjectError> {
+        if let Some(current) = self.current(key).await?
+            && let Some(found) = self.as_version(current, version).await?
+        {
+            return Ok(found);
+        }
+        let mut entries = self.history(key).await?.entries;
+        entries.sort_by_key(|entry| entry.inode() != version.id);
+        for entry in &entries {
+            if let Some(KeyVersion::Object(old)) = self.resolve_one(key.as_str(), entry).await?
+                && let Some(found) = self.as_version(old, version).await?
+            {
+                return Ok(found);
+            }
+        }
+        Err(key.missing())
+    }
+
+    /// The object as it was when it had this version; `None` if it never had, or that is gone.
+    async fn as_version(
+        &self,
+        found: FoundObject,
+        version: ObjectVersion,
+    ) -> Result<Option<FoundObject>, ObjectError> {
+        let size = found.version.size;
+        let is_same = found.version.id == version.id;
+        // The first content of a file has the id of the file. When it is replaced it gets another
+        // one, which only the shard knows.
+        let is_first = found.inode == version.id && !found.inode.is_directory();
+        let wanted = FoundObject { version, ..found };
+        let size = match (is_same, is_first) {
+            (true, _) => size,
+            (false, false) => return Ok(None),
+            (false, true) => match self.read(&wanted).await {
+                Err(ObjectError::NotFound { .. }) => return Ok(None),
+                reader => reader?.size(),
+            },
+        };
+        Ok((size >= version.size).then_some(wanted))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::shard::SnapshotKey;
+    use eggs_proto::{Name, ShardId};
+
+    use super::*;
+
+    fn inode(number: u64) -> InodeId {
+        InodeId::new(InodeKind::File, ShardId(0), number)
+    }
+
+    fn object(number: u64) -> Option<FoundObject> {
+        let id = inode(number);
+        let version = ObjectVersion { id, size: 1 };
+        Some(FoundObject::new("a".into(), id, version, FileTime(0)))
+    }
+
+    fn old(number: u64, kind: SnapshotKind) -> Snapshot {
+        let name = Name::new("a").unwrap();
+        Snapshot {
+            key: SnapshotKey {
+                hash: name.hash_in(InodeId::ROOT),
+                name,
+                created: Time(number * 10),
+            },
+            removed: Time(number * 10 + 5),
+            removed_steady: Time(0),
+            inode: inode(number),
+            owned: true,
+            collecting: false,
+            reference: None,
+            kind,
+        }
+    }
+
+    fn shown(entries: &[HistoryEntry]) -> String {
+        let each = entries.iter().map(|entry| {
+            let number = (1..9).find(|number| inode(*number) == entry.inode());
+            let gone = matches!(entry, HistoryEntry::Absence(_)).then_some("-");
+            format!("{}{}", gone.unwrap_or_default(), number.unwrap())
+        });
+        each.collect::<Vec<_>>().join(" ")
+    }
+
+    #[test]
+    fn a_version_appears_once_whatever_happens_between_the_reads() {
+        let versions = |last| {
+            (1..=last)
+                .map(|at| old(at, SnapshotKind::Version))
+                .collect()
+        };
+        let merged = |before, old, after| shown(&merge(before, old, after, Time(0)));
+        assert_eq!(merged(object(2), versions(1), object(2)), "2 1");
+        assert_eq!(merged(object(2), versions(1), object(3)), "3 2 1");
+        assert_eq!(merged(object(2), versions(2), object(3)), "3 2 1");
+        assert_eq!(merged(None, versions(2), object(2)), "2 1");
+        assert_eq!(merged(None, versions(2), None), "-2 2 1");
+    }
+
+    #[test]
+    fn what_was_discarded_or_lost_its_key_before_versioning_is_hidden() {
+        let all = vec![
+            old(1, SnapshotKind::Version),
+            old(2, SnapshotKind::Version),
+            old(3, SnapshotKind::Discarded),
+            old(4, SnapshotKind::Marker),
+        ];
+        assert_eq!(shown(&merge(None, all, None, Time(20))), "4 2");
+    }
+}

@@ -1,0 +1,163 @@
+//! Beginning and ending an upload.
+
+use std::collections::BTreeMap;
+
+use eggs_client::ClientError;
+use eggs_proto::shard::Replace;
+use eggs_proto::{AttributeChange, InodeId};
+
+use super::{UploadId, UploadIntent, parse_name};
+use crate::object_error::failed;
+use crate::properties::json;
+use crate::{
+    BadKey, ChecksumMethod, FoundObject, KeyVersion, ObjectError, ObjectKey, ObjectProperties,
+    ObjectTree, ObjectWriter,
+};
+
+/// The newest versions of a key that are searched for the object of an upload.
+const SEARCHED_MAX: usize = 16;
+
+/// An upload that was neither completed nor given up when it was found.
+pub struct OpenUpload {
+    pub(super) tree: ObjectTree,
+    pub(super) key: ObjectKey,
+    pub(super) id: UploadId,
+    /// The directory of its parts.
+    pub(super) spool: InodeId,
+    intent: UploadIntent,
+}
+
+impl ObjectTree {
+    /// Begins an upload of an object that is going to have these properties and this kind of
+    /// checksum.
+    pub async fn begin_upload(
+        &self,
+        key: &ObjectKey,
+        properties: &ObjectProperties,
+        checksum: Option<ChecksumMethod>,
+    ) -> Result<UploadId, ObjectError> {
+        if key.is_directory() {
+            return Err(key.refuse(BadKey::Directory));
+        }
+        let intent = UploadIntent {
+            tree: self.root.get(),
+            key: key.to_string(),
+            xattrs: properties.xattrs(key)?,
+            checksum,
+        };
+        let shard = self.directory_for(key).await?.shard();
+        let spool = self.spool(shard).await.map_err(failed(key))?;
+        let id = UploadId::new(shard);
+        let name = id.name()?;
+        let mut writer = self
+            .client
+            .create(spool, self.owner.of_file(), key.as_str());
+        writer.write(&json(&intent)).await.map_err(failed(key))?;
+        let linked = writer.link(&name, Replace::Never, AttributeChange::default());
+        let linked = linked.await;
+        // A person removed the directory. The next attempt makes another one.
+        if linked.as_ref().is_err_and(ClientError::is_not_found) {
+            self.spools.forget(shard);
+        }
+        linked.map_err(failed(key))?;
+        Ok(id)
+    }
+
+    /// Finds an upload of a key. Fails with `NoUpload` if it has ended, or belongs to another key.
+    pub async fn upload(&self, key: &ObjectKey, id: UploadId) -> Result<OpenUpload, ObjectError> {
+        let missing = || id.missing(key);
+        let spool = self.known_spool(id.shard).await;
+        let spool = spool.map_err(failed(key))?.ok_or_else(missing)?;
+        let found = match self.client.lookup(spool, &id.name()?).await {
+            Err(error) if error.is_not_found() => return Err(missing()),
+            found => found.map_err(failed(key))?,
+        };
+        let intent = self.intent(found.inode).await;
+        let intent = intent.map_err(failed(key))?.ok_or_else(missing)?;
+        // The id is no permission for another key.
+        if intent.tree != self.root.get() || intent.key != key.as_str() {
+            return Err(missing());
+        }
+        Ok(OpenUpload {
+            tree: self.clone(),
+            key: key.clone(),
+            id,
+            spool,
+            intent,
+        })
+    }
+
+    /// The object that an upload has become, if it has a record and is among the 16 newest versions
+    /// of its key that are kept.
+    pub async fn completed(
+        &self,
+        key: &ObjectKey,
+        id: UploadId,
+    ) -> Result<Option<FoundObject>, ObjectError> {
+        let mut entries = self.history(key).await?.entries;
+        entries.truncate(SEARCHED_MAX);
+        let versions = self.resolve(key.as_str(), &entries).await?;
+        Ok(versions.into_iter().find_map(|version| match version {
+            KeyVersion::Object(object) => {
+                (object.record.as_ref()?.upload == Some(id)).then_some(object)
+            }
+            KeyVersion::Marker { .. } => None,
+        }))
+    }
+}
+
+impl OpenUpload {
+    /// The kind of checksum that the object is going to have.
+    pub const fn checksum(&self) -> Option<ChecksumMethod> {
+        self.intent.checksum
+    }
+
+    /// The parts that were uploaded, by their numbers, with their records.
+    pub async fn parts(&self) -> Result<BTreeMap<u32, FoundObject>, ObjectError> {
+        let prefix = format!("{}.", self.id);
+        let files = self.tree.spooled(self.spool, &prefix).await;
+        let files = files.map_err(failed(&self.key))?.into_iter();
+        let parts = files.filter_map(|entry| {
+            let number = parse_name(&entry.name)?.1?;
+            let (key, record) = (self.key.to_string(), entry.xattr.as_deref());
+            Some((number, FoundObject::of_file(key, &entry.dentry?, record)?))
+        });
+        Ok(parts.collect())
+    }
+
+    /// Puts parts together, in the order given. The caller finishes the object, and then calls
+    /// [`OpenUpload::clean_up`].
+    pub async fn assemble(&self, parts: &[FoundObject]) -> Result<ObjectWriter, ObjectError> {
+        let properties = ObjectProperties::of(&self.intent.xattrs);
+        let mut writer = self.tree.begin(&self.key, &properties).await?;
+        writer.upload = Some(self.id);
+        for part in parts {
+            match writer.copy_from(part, 0..part.version.size).await {
+                // The part has arrived once more, or the upload has ended.
+                Err(ObjectError::NotFound { key }) => return Err(ObjectError::Contended { key }),
+                copied => copied?,
+            }
+        }
+        Ok(writer)
+    }
+
+    /// Removes the parts of a completed upload. After a failure they stay until uploads expire.
+    pub async fn clean_up(&self) {
+        if let Err(error) = self.remove().await {
+            tracing::debug!(key = %self.key, upload = %self.id, %error, "parts are left");
+        }
+    }
+
+    /// Gives the upload up. Parts that are being written at the same time may stay until uploads
+    /// expire.
+    pub async fn abort(&self) -> Result<(), ObjectError> {
+        self.remove().await.map_err(failed(&self.key))?;
+        self.tree.prune(self.key.directories()).await;
+        Ok(())
+    }
+
+    async fn remove(&self) -> Result<(), ClientError> {
+        let files = self.tree.spooled(self.spool, &self.id.to_string()).await?;
+        self.tree.unlink_all(self.spool, files).await
+    }
+}

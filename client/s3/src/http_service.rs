@@ -1,0 +1,212 @@
+//! What happens around s3s: trace ids, CORS, and the parts of requests and errors that it lacks.
+
+use eggs_trace::TraceContext;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use hyper::body::Incoming;
+use hyper::header::{
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_RANGE,
+    CONTENT_TYPE, HeaderName, HeaderValue, ORIGIN, VARY,
+};
+use hyper::service::Service;
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
+use s3s::service::S3Service;
+use s3s::{Body, HttpError, S3Error, S3ErrorCode, S3Result, s3_error as answer};
+
+use crate::checked_body::DocumentSums;
+use crate::checksums::{ContentHasher, KINDS};
+use crate::cors::{CORS_SETTING, CorsRule, CrossOrigin};
+use crate::object_service::ObjectService;
+use crate::request_rules::parameters;
+use crate::s3_errors::ERROR_FIELD;
+
+/// The query parameters of changes whose body is an XML document.
+const DOCUMENTS: [&str; 5] = ["acl", "cors", "delete", "tagging", "versioning"];
+/// The parameters of a presigned URL that stand for no header, without `x-amz-`.
+const SIGNATURE: [&str; 8] = [
+    "algorithm",
+    "content-sha256",
+    "credential",
+    "date",
+    "expires",
+    "security-token",
+    "signature",
+    "signedheaders",
+];
+
+/// Answers the requests of a connection.
+#[derive(Clone)]
+pub struct HttpService {
+    /// The protocol.
+    pub s3: S3Service,
+    /// The buckets, for their CORS rules.
+    pub objects: ObjectService,
+}
+
+impl Service<Request<Incoming>> for HttpService {
+    type Response = Response<Body>;
+    type Error = HttpError;
+    type Future = BoxFuture<'static, Result<Self::Response, HttpError>>;
+
+    /// Clients find the trace id in the header `x-amz-request-id`, as on other S3 servers.
+    fn call(&self, request: Request<Incoming>) -> Self::Future {
+        let id = eggs_trace::new_id();
+        let answering = self.clone().answer(request.map(Body::from));
+        let answered = TraceContext::new(id).scope(answering);
+        let answered = answered.map(move |answer| Ok(finish(answer?, &id.to_string())));
+        answered.boxed()
+    }
+}
+
+impl HttpService {
+    async fn answer(self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
+        let (mut head, mut body) = request.into_parts();
+        let permission = self.cross_origin(&head).await;
+        let mut answer = if head.method == Method::OPTIONS {
+            let answer = preflight(&head.headers, permission.is_some());
+            let answer = answer.or_else(S3Error::to_http_response);
+            answer.map_err(|error| HttpError::new(Box::new(error)))?
+        } else {
+            copy_parameters(head.uri.query(), &mut head.headers);
+            if has_document(&head) {
+                let sums;
+                (sums, body) = DocumentSums::of(body);
+                head.extensions.insert(sums);
+            }
+            let has_attributes = parameters(head.uri.query()).any(|(name, _)| name == "attributes");
+            let answer = self.s3.call(Request::from_parts(head, body)).await?;
+            answer.map(|body| if has_attributes { unquote(body) } else { body })
+        };
+        // s3s sets the status for GET, but not for HEAD.
+        if answer.status() == StatusCode::OK && answer.headers().contains_key(CONTENT_RANGE) {
+            *answer.status_mut() = StatusCode::PARTIAL_CONTENT;
+        }
+        let headers = answer.headers_mut();
+        headers.extend(permission.unwrap_or_default());
+        headers.insert(VARY, HeaderValue::from_static("Origin"));
+        Ok(answer)
+    }
+
+    /// The headers that let a page of another origin see the answer, if its bucket allows that.
+    async fn cross_origin(&self, head: &hyper::http::request::Parts) -> Option<HeaderMap> {
+        let text = |name| head.headers.get(name).and_then(|value| value.to_str().ok());
+        let wanted = CrossOrigin {
+            origin: text(ORIGIN)?,
+            method: text(ACCESS_CONTROL_REQUEST_METHOD).unwrap_or(head.method.as_str()),
+            headers: text(ACCESS_CONTROL_REQUEST_HEADERS).unwrap_or_default(),
+        };
+        // The key only says whose buckets are meant. A preflight request is never signed.
+        let mut query = parameters(head.uri.query());
+        let in_query =
+            query.find(|(name, _)| name == "X-Amz-Credential" || name == "AWSAccessKeyId");
+        let in_header = text(AUTHORIZATION).and_then(|text| text.split_once("Credential="));
+        let scope = in_query.as_ref().map(|(_, value)| value.as_ref());
+        let scope = scope.or(in_header.map(|(_, scope)| scope));
+        let key_id = scope.and_then(|scope| scope.split('/').next());
+        let bucket = head.uri.path().split('/').nth(1)?;
+        let tree = self.objects.bucket(key_id, bucket).await.ok()?;
+        let rules: Vec<CorsRule> = tree.setting(CORS_SETTING).await.ok()??;
+        wanted.permission(&rules)
+    }
+}
+
+fn preflight(headers: &HeaderMap, is_allowed: bool) -> S3Result<Response<Body>> {
+    if !headers.contains_key(ORIGIN) || !headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD) {
+        return Err(answer!(
+            InvalidRequest,
+            "OPTIONS needs Origin and Access-Control-Request-Method"
+        ));
+    }
+    if is_allowed {
+        return Ok(Response::new(Body::empty()));
+    }
+    let code = S3ErrorCode::Custom("AccessForbidden".into());
+    let mut refusal = S3Error::with_message(code, "no CORS rule of the bucket allows this request");
+    refusal.set_status_code(StatusCode::FORBIDDEN);
+    Err(refusal)
+}
+
+/// GetObjectAttributes names the ETag without the quotes that s3s always writes.
+fn unquote(body: Body) -> Body {
+    body.bytes().map_or(body, |document| {
+        let document = String::from_utf8_lossy(&document).replace("<ETag>\"", "<ETag>");
+        document.replace("\"</ETag>", "</ETag>").into()
+    })
+}
+
+/// A presigned URL may have headers such as `x-amz-meta-*` in its query, where s3s does not look.
+fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) {
+    for (name, value) in parameters(query) {
+        let name = name.to_ascii_lowercase();
+        let Some(short) = name.strip_prefix("x-amz-") else {
+            continue;
+        };
+        // The SDK for JavaScript signs the checksum of no bytes, because it has no body yet.
+        let is_of_no_bytes = || {
+            let sums = ContentHasher::new(&KINDS).finish();
+            KINDS.iter().any(|kind| sums.text(*kind) == value)
+        };
+        if SIGNATURE.contains(&short) || short.starts_with("checksum-") && is_of_no_bytes() {
+            continue;
+        }
+        let value = HeaderValue::from_bytes(value.as_bytes());
+        if let (Ok(name), Ok(value)) = (HeaderName::try_from(name), value) {
+            headers.entry(name).or_insert(value);
+        }
+    }
+}
+
+/// A document in signed chunks is not hashed: its bytes are not those that the sums are about.
+fn has_document(head: &hyper::http::request::Parts) -> bool {
+    let mut query = parameters(head.uri.query());
+    matches!(head.method, Method::PUT | Method::POST)
+        && !head.headers.contains_key("x-amz-decoded-content-length")
+        && query.any(|(name, _)| DOCUMENTS.contains(&name.as_ref()))
+}
+
+/// Adds the id of the request to its answer, and the fields that an error has left in its headers.
+fn finish(mut answer: Response<Body>, id: &str) -> Response<Body> {
+    let headers = answer.headers_mut();
+    let fields = headers.get_all(ERROR_FIELD).iter();
+    let fields: String = fields.filter_map(|field| field.to_str().ok()).collect();
+    headers.remove(ERROR_FIELD);
+    if let Ok(id) = HeaderValue::try_from(id) {
+        headers.insert("x-amz-request-id", id);
+    }
+    if answer.status() == StatusCode::NOT_MODIFIED {
+        *answer.body_mut() = Body::empty();
+    } else if !answer.status().is_success()
+        && let Some(error) = answer.body().bytes()
+        && let Some(open) = error.strip_suffix(b"</Error>")
+    {
+        let end = format!("{fields}<RequestId>{id}</RequestId></Error>");
+        *answer.body_mut() = [open, end.as_bytes()].concat().into();
+        let xml = HeaderValue::from_static("application/xml");
+        answer.headers_mut().insert(CONTENT_TYPE, xml);
+    }
+    answer
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::s3_errors::ErrorDetails as _;
+
+    #[test]
+    fn an_error_gets_its_fields_and_the_id_of_its_request() {
+        let error = answer!(InvalidRange).with_field("ActualObjectSize", "0");
+        let answer = finish(error.to_http_response().unwrap(), "abc");
+        let end = b"<ActualObjectSize>0</ActualObjectSize><RequestId>abc</RequestId></Error>";
+        assert!(answer.body().bytes().unwrap().ends_with(end));
+        assert!(!answer.headers().contains_key(ERROR_FIELD));
+    }
+
+    #[test]
+    fn a_presigned_url_brings_its_headers() {
+        let query = "X-Amz-Date=1&x-amz-meta-a=b%20c&x-amz-checksum-crc32=AAAAAA%3D%3D&other=1";
+        let mut headers = HeaderMap::new();
+        copy_parameters(Some(query), &mut headers);
+        assert_eq!(headers.len(), 1);
+        assert_eq!(headers["x-amz-meta-a"], "b c");
+    }
+}

@@ -1,0 +1,124 @@
+//! Access lists. They show what the file of access keys says, and cannot be changed.
+
+use s3s::S3Result;
+use s3s::dto::{
+    BucketCannedACL, GetBucketAclInput, GetBucketAclOutput, GetObjectAclInput, GetObjectAclOutput,
+    Grant, Grantee, ObjectCannedACL, Permission, PutBucketAclInput, PutBucketAclOutput,
+    PutObjectAclInput, PutObjectAclOutput, Type,
+};
+use s3s::s3_error as answer;
+
+use super::get::find_object;
+use crate::object_service::S3Call;
+use crate::unsupported::{check_acl, unsupported};
+
+const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
+
+impl S3Call {
+    pub async fn get_bucket_acl(&self, input: GetBucketAclInput) -> S3Result<GetBucketAclOutput> {
+        let GetBucketAclInput {
+            bucket,
+            expected_bucket_owner,
+        } = input;
+        self.bucket(&bucket, expected_bucket_owner).await?;
+        Ok(GetBucketAclOutput {
+            grants: Some(self.grants(&bucket)),
+            owner: self.owner(),
+        })
+    }
+
+    pub async fn get_object_acl(&self, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
+        let GetObjectAclInput {
+            bucket,
+            expected_bucket_owner,
+            key,
+            request_payer: _,
+            version_id,
+        } = input;
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        find_object(&tree, &key, version_id.as_deref()).await?;
+        Ok(GetObjectAclOutput {
+            grants: Some(self.grants(&bucket)),
+            owner: self.owner(),
+            request_charged: None,
+        })
+    }
+
+    pub async fn put_bucket_acl(&self, input: PutBucketAclInput) -> S3Result<PutBucketAclOutput> {
+        let PutBucketAclInput {
+            acl,
+            access_control_policy: None,
+            bucket,
+            checksum_algorithm: _,
+            content_md5: _,
+            expected_bucket_owner,
+            grant_full_control: None,
+            grant_read: None,
+            grant_read_acp: None,
+            grant_write: None,
+            grant_write_acp: None,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        self.bucket(&bucket, expected_bucket_owner).await?;
+        self.check_unchanged(&bucket, acl.as_ref().map(BucketCannedACL::as_str))?;
+        Ok(PutBucketAclOutput::default())
+    }
+
+    pub async fn put_object_acl(&self, input: PutObjectAclInput) -> S3Result<PutObjectAclOutput> {
+        let PutObjectAclInput {
+            acl,
+            access_control_policy: None,
+            bucket,
+            checksum_algorithm: _,
+            content_md5: _,
+            expected_bucket_owner,
+            grant_full_control: None,
+            grant_read: None,
+            grant_read_acp: None,
+            grant_write: None,
+            grant_write_acp: None,
+            key,
+            request_payer: _,
+            version_id,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        find_object(&tree, &key, version_id.as_deref()).await?;
+        self.check_unchanged(&bucket, acl.as_ref().map(ObjectCannedACL::as_str))?;
+        Ok(PutObjectAclOutput::default())
+    }
+
+    /// Accepts a canned access list only if it is the one that applies already.
+    fn check_unchanged(&self, bucket: &str, acl: Option<&str>) -> S3Result<()> {
+        match (self.is_public(bucket), acl) {
+            (false, _) => check_acl(acl),
+            (true, Some(ObjectCannedACL::PUBLIC_READ)) => Ok(()),
+            (true, _) => Err(answer!(
+                NotImplemented,
+                "the bucket is public, and only the server's file of access keys can change that"
+            )),
+        }
+    }
+
+    fn grants(&self, bucket: &str) -> Vec<Grant> {
+        let grant = |kind, permission, id: Option<String>, uri| Grant {
+            grantee: Some(Grantee {
+                display_name: id.clone(),
+                email_address: None,
+                id,
+                type_: Type::from_static(kind),
+                uri,
+            }),
+            permission: Some(Permission::from_static(permission)),
+        };
+        let owner = self.owner().and_then(|owner| owner.id);
+        let owner = grant(Type::CANONICAL_USER, Permission::FULL_CONTROL, owner, None);
+        let all = grant(Type::GROUP, Permission::READ, None, Some(ALL_USERS.into()));
+        let all = self.is_public(bucket).then_some(all);
+        std::iter::once(owner).chain(all).collect()
+    }
+}

@@ -1,0 +1,204 @@
+//! Listing versions and delete markers. Without versioning, each object is its only version.
+
+use eggs_object_store::{
+    KeyEntry, KeyHistory, KeyListing, KeyVersion, ObjectKey, ObjectTree, VersionId, Versioning,
+    common_prefix,
+};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use s3s::dto::{
+    CommonPrefix, DeleteMarkerEntry, ListObjectVersionsInput, ListObjectVersionsOutput,
+    ObjectVersion, ObjectVersionStorageClass,
+};
+use s3s::{S3Result, s3_error as answer};
+
+use super::get::parse_version;
+use super::list::{listing_of, page_size};
+use crate::checksums::{algorithm_of, stored, type_of};
+use crate::object_service::S3Call;
+use crate::s3_errors::s3_error;
+use crate::translate::{KeyEncoding, e_tag, last_modified, size, timestamp};
+
+/// Keys whose versions are described at the same time.
+const IN_FLIGHT: usize = 8;
+
+/// An entry of the listing.
+struct VersionEntry {
+    key: String,
+    /// `None` for a common prefix.
+    version: Option<(VersionId, KeyVersion)>,
+    is_latest: bool,
+}
+
+impl S3Call {
+    pub async fn list_object_versions(
+        &self,
+        input: ListObjectVersionsInput,
+    ) -> S3Result<ListObjectVersionsOutput> {
+        let ListObjectVersionsInput {
+            bucket,
+            delimiter,
+            encoding_type,
+            expected_bucket_owner,
+            key_marker,
+            max_keys,
+            optional_object_attributes: _, // only archived objects have a restore status
+            prefix,
+            request_payer: _,
+            version_id_marker,
+        } = input;
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
+        let (prefix, after) = (prefix.unwrap_or_default(), key_marker.unwrap_or_default());
+        let delimiter = delimiter.filter(|text| !text.is_empty());
+        let marker = version_id_marker.as_deref().filter(|id| !id.is_empty());
+        if marker.is_some() && after.is_empty() {
+            return Err(answer!(
+                InvalidArgument,
+                "a version marker needs a key marker"
+            ));
+        }
+        let listing = listing_of(&prefix, &after, &delimiter, max);
+        let mut entries = entries(&tree, listing, marker.map(parse_version).transpose()?).await?;
+        let is_truncated = max > 0 && entries.len() > max as usize;
+        entries.truncate(max as usize);
+        let last = entries.last().filter(|_| is_truncated);
+        let next_version = last.and_then(|last| last.version.as_ref());
+        let mut output = ListObjectVersionsOutput {
+            name: Some(bucket),
+            prefix: Some(encoding.apply(prefix)),
+            delimiter: encoding.map(delimiter),
+            key_marker: Some(encoding.apply(after)),
+            version_id_marker: Some(version_id_marker.unwrap_or_default()),
+            max_keys: Some(max),
+            is_truncated: Some(is_truncated),
+            next_key_marker: encoding.map(last.map(|last| last.key.clone())),
+            next_version_id_marker: next_version.map(|(id, _)| id.to_string()),
+            encoding_type,
+            ..ListObjectVersionsOutput::default()
+        };
+        for entry in entries {
+            self.add_version(&mut output, entry, encoding);
+        }
+        Ok(output)
+    }
+
+    fn add_version(
+        &self,
+        output: &mut ListObjectVersionsOutput,
+        entry: VersionEntry,
+        encoding: KeyEncoding,
+    ) {
+        let (key, is_latest) = (Some(encoding.apply(entry.key)), Some(entry.is_latest));
+        match entry.version {
+            None => {
+                let prefixes = output.common_prefixes.get_or_insert_default();
+                prefixes.push(CommonPrefix { prefix: key });
+            }
+            Some((id, KeyVersion::Marker { time, .. })) => {
+                let markers = output.delete_markers.get_or_insert_default();
+                markers.push(DeleteMarkerEntry {
+                    is_latest,
+                    key,
+                    last_modified: Some(timestamp(time)),
+                    owner: self.owner(),
+                    version_id: Some(id.to_string()),
+                });
+            }
+            Some((id, KeyVersion::Object(object))) => {
+                let method = stored(&object).map(|checksum| checksum.method);
+                let class = ObjectVersionStorageClass::STANDARD;
+                output.versions.get_or_insert_default().push(ObjectVersion {
+                    checksum_algorithm: method.map(|method| vec![algorithm_of(method)]),
+                    checksum_type: method.map(type_of),
+                    e_tag: Some(e_tag(&object)),
+                    is_latest,
+                    key,
+                    last_modified: Some(last_modified(&object)),
+                    owner: self.owner(),
+                    restore_status: None,
+                    size: Some(size(object.version.size)),
+                    storage_class: Some(ObjectVersionStorageClass::from_static(class)),
+                    version_id: Some(id.to_string()),
+                });
+            }
+        }
+    }
+}
+
+/// The entries after the markers: as many as are wanted, unless the listing ends.
+async fn entries(
+    tree: &ObjectTree,
+    listing: KeyListing<'_>,
+    marker: Option<VersionId>,
+) -> S3Result<Vec<VersionEntry>> {
+    let mut found = Vec::from_iter(rest_of_key(tree, listing, marker).await?);
+    let mut walk = tree.list_versions(listing).await.map_err(s3_error)?;
+    let mut entries = Vec::new();
+    // A round leaves the page short only if versions were collected meanwhile.
+    loop {
+        let mut left = listing.wanted.saturating_sub(entries.len());
+        let mut each = Vec::new();
+        while left > 0 {
+            let (entry, from) = match found.pop() {
+                Some(rest) => rest,
+                None => match walk.next().await.map_err(s3_error)? {
+                    Some(entry) => (entry, 0),
+                    None => break,
+                },
+            };
+            let count = match &entry {
+                KeyEntry::History(history) => left.min(history.entries.len() - from),
+                KeyEntry::Object(_) | KeyEntry::Prefix(_) => 1,
+            };
+            left -= count;
+            each.push(describe(tree, entry, from..from + count));
+        }
+        let described = stream::iter(each).buffered(IN_FLIGHT);
+        entries.extend(described.try_concat().await?);
+        if left > 0 || entries.len() >= listing.wanted {
+            return Ok(entries);
+        }
+    }
+}
+
+/// The history of the key marker, and the position after the version marker.
+async fn rest_of_key(
+    tree: &ObjectTree,
+    listing: KeyListing<'_>,
+    marker: Option<VersionId>,
+) -> S3Result<Option<(KeyEntry, usize)>> {
+    let is_listed = listing.after.starts_with(listing.prefix)
+        && common_prefix(listing.after, listing.prefix, listing.delimiter).is_none()
+        && tree.versioning() != Versioning::Off;
+    let (true, Some(marker), Ok(key)) = (is_listed, marker, ObjectKey::new(listing.after)) else {
+        return Ok(None);
+    };
+    let history: KeyHistory = tree.history(&key).await.map_err(s3_error)?;
+    // A client that deletes page by page has deleted the marker, and all versions before it.
+    let found = tree.locate(&history, marker).await.map_err(s3_error)?;
+    let from = found.map_or(0, |(at, _)| at + 1);
+    Ok(Some((KeyEntry::History(history), from)))
+}
+
+async fn describe(
+    tree: &ObjectTree,
+    entry: KeyEntry,
+    wanted: std::ops::Range<usize>,
+) -> S3Result<Vec<VersionEntry>> {
+    let key = entry.key().to_owned();
+    let versions = match entry {
+        KeyEntry::Prefix(_) => vec![None],
+        KeyEntry::Object(object) => vec![Some((VersionId::Null, KeyVersion::Object(object)))],
+        KeyEntry::History(history) => {
+            let all = tree.resolve(&key, &history.entries[wanted.clone()]).await;
+            let all = all.map_err(s3_error)?.into_iter();
+            all.map(|version| Some((version.id(), version))).collect()
+        }
+    };
+    let each = wanted.zip(versions).map(|(at, version)| VersionEntry {
+        key: key.clone(),
+        version,
+        is_latest: at == 0,
+    });
+    Ok(each.collect())
+}

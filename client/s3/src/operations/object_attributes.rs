@@ -1,0 +1,100 @@
+//! Describing an object and its parts in one document.
+
+use eggs_object_store::{FoundObject, PartSummary};
+use s3s::dto::{
+    GetObjectAttributesInput, GetObjectAttributesOutput, GetObjectAttributesParts,
+    ObjectAttributes, ObjectPart, StorageClass,
+};
+use s3s::{S3Result, s3_error as answer};
+
+use super::get::find_object;
+use super::list::page_size;
+use crate::checksums::{shown_of, shown_of_part, stored, with_checksum};
+use crate::object_service::S3Call;
+use crate::s3_errors::s3_error;
+use crate::translate::{e_tag, last_modified, size, version_id};
+use crate::unsupported::unsupported;
+
+impl S3Call {
+    pub async fn get_object_attributes(
+        &self,
+        input: GetObjectAttributesInput,
+    ) -> S3Result<GetObjectAttributesOutput> {
+        let GetObjectAttributesInput {
+            bucket,
+            expected_bucket_owner,
+            key,
+            max_parts,
+            object_attributes,
+            part_number_marker,
+            request_payer: _,
+            sse_customer_algorithm: None,
+            sse_customer_key: None,
+            sse_customer_key_md5: None,
+            version_id: version,
+        } = input
+        else {
+            return Err(unsupported());
+        };
+        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let (object, _) = find_object(&tree, &key, version.as_deref()).await?;
+        let mut output = GetObjectAttributesOutput {
+            last_modified: Some(last_modified(&object)),
+            version_id: version_id(&tree, &object),
+            ..GetObjectAttributesOutput::default()
+        };
+        // s3s does not split a header that has several names.
+        let names = object_attributes.iter();
+        for name in names.flat_map(|names| names.as_str().split(',')) {
+            match name.trim() {
+                ObjectAttributes::ETAG => output.e_tag = Some(e_tag(&object)),
+                ObjectAttributes::OBJECT_SIZE => {
+                    output.object_size = Some(size(object.version.size))
+                }
+                ObjectAttributes::CHECKSUM => {
+                    output.checksum = stored(&object).map(|_| shown_of(&object));
+                }
+                ObjectAttributes::STORAGE_CLASS => {
+                    output.storage_class = Some(StorageClass::from_static(StorageClass::STANDARD));
+                }
+                ObjectAttributes::OBJECT_PARTS => {
+                    let parts = tree.parts_of(&object).await.map_err(s3_error)?;
+                    let page = (part_number_marker, page_size(max_parts)?);
+                    output.object_parts = (!parts.is_empty()).then(|| list(&object, &parts, page));
+                }
+                other => return Err(answer!(InvalidArgument, "'{other}' is no attribute")),
+            }
+        }
+        Ok(output)
+    }
+}
+
+fn list(
+    object: &FoundObject,
+    parts: &[PartSummary],
+    (marker, max): (Option<i32>, i32),
+) -> GetObjectAttributesParts {
+    let after = marker.unwrap_or_default();
+    let rest = (1..).zip(parts).filter(|(number, _)| *number > after);
+    let page = rest.take(max as usize).map(|(number, part)| {
+        let sums = shown_of_part(object, part);
+        with_checksum!(
+            sums,
+            ObjectPart {
+                part_number: Some(number),
+                size: Some(size(part.size)),
+            }
+        )
+    });
+    let page: Vec<_> = page.collect();
+    let total = i32::try_from(parts.len()).ok();
+    let last = page.last().and_then(|last| last.part_number);
+    GetObjectAttributesParts {
+        is_truncated: Some(last.is_some() && last < total),
+        max_parts: Some(max),
+        next_part_number_marker: last,
+        part_number_marker: Some(after),
+        parts: Some(page),
+        total_parts_count: total,
+    }
+}

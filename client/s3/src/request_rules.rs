@@ -1,0 +1,174 @@
+//! Which operations are served, who may call them, and what a request may contain.
+//!
+//! s3s drops the headers and query parameters that it does not know. A newer client would be told
+//! "done" for a request that was not carried out: to s3s, `PUT /bucket/key?renameObject` stores an
+//! empty object. So the server refuses a change that has anything unknown in it.
+
+use hyper::HeaderMap;
+use s3s::{S3Result, s3_error as answer};
+
+/// Who may call an operation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum AccessLevel {
+    /// Any client, if the bucket is public.
+    Public,
+    /// Any access key.
+    Read,
+    /// An access key that may write.
+    Write,
+}
+
+use AccessLevel::{Public, Read, Write};
+
+/// Each operation with its query parameters and, if it writes, its conditions.
+const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
+    ("AbortMultipartUpload", Write, "uploadId"),
+    (
+        "CompleteMultipartUpload",
+        Write,
+        "uploadId if-match if-none-match",
+    ),
+    ("CopyObject", Write, "if-match if-none-match"),
+    ("CreateBucket", Write, ""),
+    ("CreateMultipartUpload", Write, "uploads"),
+    ("DeleteBucket", Write, ""),
+    ("DeleteBucketCors", Write, "cors"),
+    ("DeleteBucketTagging", Write, "tagging"),
+    ("DeleteObject", Write, "versionId if-match"),
+    ("DeleteObjectTagging", Write, "tagging versionId"),
+    ("DeleteObjects", Write, "delete"),
+    ("GetBucketAcl", Read, "acl"),
+    ("GetBucketCors", Read, "cors"),
+    ("GetBucketLocation", Public, "location"),
+    ("GetBucketTagging", Read, "tagging"),
+    ("GetBucketVersioning", Read, "versioning"),
+    ("GetObject", Public, ""),
+    ("GetObjectAcl", Read, "acl"),
+    ("GetObjectAttributes", Read, "attributes"),
+    ("GetObjectTagging", Read, "tagging"),
+    ("HeadBucket", Public, ""),
+    ("HeadObject", Public, ""),
+    ("ListBuckets", Read, ""),
+    ("ListMultipartUploads", Read, "uploads"),
+    ("ListObjectVersions", Read, "versions"),
+    ("ListObjects", Public, ""),
+    ("ListObjectsV2", Public, ""),
+    ("ListParts", Read, ""),
+    ("PutBucketAcl", Write, "acl"),
+    ("PutBucketCors", Write, "cors"),
+    ("PutBucketTagging", Write, "tagging"),
+    ("PutBucketVersioning", Write, "versioning"),
+    ("PutObject", Write, "if-match if-none-match"),
+    ("PutObjectAcl", Write, "acl versionId"),
+    ("PutObjectTagging", Write, "tagging versionId"),
+    ("UploadPart", Write, "uploadId partNumber"),
+    ("UploadPartCopy", Write, "uploadId partNumber"),
+];
+/// Query parameters of signatures, and the name of the operation, which some SDKs add.
+const SIGNING: &str = "x-id AWSAccessKeyId Expires Signature content-md5 content-type";
+/// Query parameters that clients send with an empty value in reads.
+const MAY_BE_EMPTY: &str = "continuation-token delimiter encoding-type key-marker marker prefix \
+    start-after upload-id-marker version-id-marker";
+/// Standard headers that make a change conditional or partial.
+const CONDITIONS: &str =
+    "content-range if-match if-modified-since if-none-match if-range if-unmodified-since";
+/// The headers of changes that the operations look at, or that only describe the client or its
+/// signature, without `x-amz-`. A name that ends with `-` is a prefix.
+const HEADERS: &str = "acl api-version bucket-object-lock-enabled bypass-governance-retention \
+    checksum-algorithm checksum-crc32 checksum-crc32c checksum-crc64nvme checksum-mode \
+    checksum-sha1 checksum-sha256 checksum-type content-sha256 copy-source copy-source-if-match \
+    copy-source-if-modified-since copy-source-if-none-match copy-source-if-unmodified-since \
+    copy-source-range date decoded-content-length expected-bucket-owner if-match-initiated-time \
+    if-match-last-modified-time if-match-size meta- metadata-directive mp-object-size \
+    object-ownership request-payer sdk-checksum-algorithm security-token \
+    server-side-encryption-bucket-key-enabled source-expected-bucket-owner storage-class tagging \
+    tagging-directive trailer user-agent";
+
+fn has(list: &str, name: &str) -> bool {
+    let mut all = list.split(' ').filter(|known| !known.is_empty());
+    all.any(|known| name == known || known.ends_with('-') && name.starts_with(known))
+}
+
+/// The parameters of a query, decoded.
+pub fn parameters(query: Option<&str>) -> form_urlencoded::Parse<'_> {
+    form_urlencoded::parse(query.unwrap_or_default().as_bytes())
+}
+
+/// Who may make a request. Old versions and chosen headers in the answer are not public.
+pub fn access_level(operation: &str, query: Option<&str>) -> AccessLevel {
+    let found = OPERATIONS.iter().find(|(name, _, _)| *name == operation);
+    let level = found.map_or(Read, |(_, level, _)| *level); // s3s refuses the others
+    let is_private = parameters(query).any(|(name, _)| has("versionId response-", &name));
+    level.max(if is_private { Read } else { Public })
+}
+
+/// Refuses a request that asks for anything unknown. A read may have unknown headers, and unknown
+/// parameters with a value: web pages add such parameters to get past caches.
+pub fn refuse_unknown(operation: &str, query: Option<&str>, headers: &HeaderMap) -> S3Result<()> {
+    let found = OPERATIONS.iter().find(|(name, _, _)| *name == operation);
+    let Some((_, level, own)) = found else {
+        return Err(answer!(
+            NotImplemented,
+            "this server does not have the operation {operation}"
+        ));
+    };
+    let is_unknown = |name: &str, value: &str| {
+        let is_header = name.to_ascii_lowercase().starts_with("x-amz-"); // see `http_service`
+        let is_tolerated = *level != Write && (!value.is_empty() || has(MAY_BE_EMPTY, name));
+        !(has(own, name) || has(SIGNING, name) || is_header || is_tolerated)
+    };
+    let parameter = parameters(query).find(|(name, value)| is_unknown(name, value));
+    let mut names = headers.keys().map(|name| name.as_str());
+    let header = names.find(|name| match name.strip_prefix("x-amz-") {
+        Some(name) => !has(HEADERS, name),
+        None => has(CONDITIONS, name) && !has(own, name),
+    });
+    let parameter = parameter.as_ref().map(|(name, _)| name.as_ref());
+    match parameter.or(header.filter(|_| *level == Write)) {
+        Some(name) => Err(answer!(
+            NotImplemented,
+            "this server cannot do what '{name}' asks of {operation}"
+        )),
+        None => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_refused(operation: &str, query: &str, header: &'static str) -> bool {
+        let headers = HeaderMap::from_iter([(header.parse().unwrap(), "1".parse().unwrap())]);
+        refuse_unknown(operation, Some(query), &headers).is_err()
+    }
+
+    #[test]
+    fn changes_with_unknown_parts_are_refused() {
+        assert!(!is_refused("PutObject", "x-id=PutObject", "x-amz-meta-a"));
+        assert!(!is_refused("CopyObject", "", "if-none-match"));
+        assert!(is_refused("PutObject", "renameObject", "host"));
+        assert!(is_refused("PutObject", "versionId=1", "host"));
+        assert!(is_refused("PutObject", "", "x-amz-checksum-sha512"));
+        assert!(is_refused("PutObject", "", "x-amz-server-side-encryption"));
+        assert!(is_refused("PutObject", "", "if-unmodified-since"));
+        assert!(is_refused("UploadPart", "", "if-match"));
+        assert!(is_refused("DeleteBucket", "somethingNew", "host"));
+        assert!(is_refused("PutBucketPolicy", "policy", "host"));
+    }
+
+    #[test]
+    fn reads_are_refused_only_for_unknown_subresources() {
+        assert!(!is_refused("GetObject", "v=2", "x-amz-te"));
+        assert!(!is_refused("ListObjects", "prefix=&delimiter=", "host"));
+        assert!(is_refused("ListObjects", "somethingNew", "host"));
+    }
+
+    #[test]
+    fn only_current_objects_are_public() {
+        assert_eq!(access_level("GetObject", Some("partNumber=1")), Public);
+        assert_eq!(access_level("GetObject", Some("version%49d=1")), Read);
+        assert_eq!(access_level("GetObject", Some("response-expires=1")), Read);
+        assert_eq!(access_level("ListObjectVersions", None), Read);
+        assert_eq!(access_level("PutObject", None), Write);
+    }
+}

@@ -1,0 +1,84 @@
+//! Delete markers and discarded versions: what the versioning of S3 needs of snapshots.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{InodeId, Name, Time};
+
+/// What a snapshot is to the list of versions of its name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum SnapshotKind {
+    /// What the name stood for until it was removed, replaced or moved.
+    Version,
+    /// A version after [`DiscardVersion`]. It expires even if the policy keeps versions for ever.
+    Discarded,
+    /// A delete marker. It owns nothing, and no inode has its number.
+    Marker,
+    /// A delete marker whose version id in S3 is `null`.
+    NullMarker,
+}
+
+impl SnapshotKind {
+    /// Returns true for both kinds of delete markers.
+    pub const fn is_marker(self) -> bool {
+        match self {
+            Self::Marker | Self::NullMarker => true,
+            Self::Version | Self::Discarded => false,
+        }
+    }
+}
+
+/// Which version id a delete marker has in S3.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum MarkerKind {
+    /// Its number.
+    Numbered,
+    /// `null`.
+    Null,
+}
+
+impl From<MarkerKind> for SnapshotKind {
+    fn from(kind: MarkerKind) -> Self {
+        match kind {
+            MarkerKind::Numbered => Self::Marker,
+            MarkerKind::Null => Self::NullMarker,
+        }
+    }
+}
+
+/// Deletes the file of a name, if there is one, and adds a delete marker as the newest snapshot of
+/// the name. A directory, a symlink or a reservation keeps the name. The reply has the number and
+/// the time of the marker.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MarkDeleted {
+    /// The directory.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// Refused with `Changed` unless the name stands for this inode.
+    pub expected: Option<InodeId>,
+    /// The kind of the marker.
+    pub kind: MarkerKind,
+}
+
+/// Takes the current file, an old version or a delete marker off the list of versions of a name.
+///
+/// A marker is removed. A file becomes a snapshot of the kind [`SnapshotKind::Discarded`]. If the
+/// entry was the newest listed one, the next one is a version, and the name is free, the shard
+/// restores that version.
+///
+/// The list has the current file, the markers, and the restorable files of the kind
+/// [`SnapshotKind::Version`] that once had the name.
+///
+/// Refused with `Invalid(List)` if the shard would have to read more than 65,536 snapshots of the
+/// name. It reads the newest ones first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiscardVersion {
+    /// The directory.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// The file, or the number of the marker. Refused with `NoSnapshot` if the name has neither.
+    pub inode: InodeId,
+    /// Snapshots that were removed at this time or earlier are not listed.
+    pub since: Time,
+}

@@ -1,0 +1,53 @@
+//! Compares the index of names with the dentries and snapshots.
+
+use eggs_machine::Fault;
+use eggs_proto::audit::{Finding, FindingCode, RepairStep, ShardRepair};
+use eggs_proto::{InodeId, Name};
+
+use super::cursor::AuditStage;
+use super::walk::AuditWalk;
+use crate::keys::{self, NameRow};
+use crate::state::KeyRange;
+
+impl AuditWalk<'_> {
+    /// Finds missing rows of a dentry or snapshot.
+    pub(super) fn check_name_rows(
+        &mut self,
+        dir: InodeId,
+        name: &Name,
+        rows: &[NameRow],
+    ) -> Result<(), Fault> {
+        for row in rows {
+            let key = keys::name_row(dir, name, *row);
+            if self.read.store.get(keys::NAMES, &key)?.is_none() {
+                self.find_name_row(key, "the index lacks a row");
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds rows without a matching dentry or snapshot.
+    pub(super) fn name_rows(&mut self, from: Vec<u8>) -> Result<AuditStage, Fault> {
+        let rest = self.scan(&KeyRange::from(keys::NAMES, from), |walk, key, _| {
+            walk.spend(0);
+            if !walk.read.needs_name_row(key)? {
+                walk.find_name_row(key.to_vec(), "the index has a stray row");
+            }
+            Ok(())
+        })?;
+        Ok(match rest {
+            Some(from) => AuditStage::Names { from },
+            None => AuditStage::End,
+        })
+    }
+
+    fn find_name_row(&mut self, key: Vec<u8>, detail: &str) {
+        let mut finding = Finding::new(FindingCode::NameIndex, detail);
+        if let Some((dir, name, _)) = keys::parse_name_row(&key) {
+            finding = finding.of_name(dir, name);
+        }
+        let shard = self.read.shard;
+        let repair = RepairStep::Shard(ShardRepair::NameIndex { shard, key });
+        self.find(finding.repaired_by(repair));
+    }
+}

@@ -1,0 +1,168 @@
+//! The list of versions of a name, as S3 shows it: the current file, old files and delete markers.
+//!
+//! A search reads the snapshots of the name backward, and at most [`SEARCH_ROWS_MAX`] of them. The
+//! cost of a discard grows with the number of newer snapshots.
+//!
+//! Clients mostly discard the newest version again and again, so discarded snapshots pile up at
+//! the end. Each of these stores where the search continues, like path compression in a
+//! [disjoint-set forest](https://en.wikipedia.org/wiki/Disjoint-set_data_structure). Such a
+//! discard therefore reads only a few rows.
+//!
+//! **Invariant:** listed snapshots have the same order by creation as by removal, because no two
+//! files have a name at once, and a marker frees the name of its file.
+//!
+//! **Invariant:** no discardable snapshot was created between the `search_end` of a snapshot and
+//! that snapshot. A snapshot never becomes discardable again, and new ones get later times. The
+//! repair of dates keeps their order, and moves them only to the past.
+
+use eggs_machine::ScanDirection;
+use eggs_proto::shard::{DiscardVersion, SnapshotKey, SnapshotKind};
+use eggs_proto::{InodeId, InodeKind, InvalidArgument, Name, Refusal, Time};
+
+use super::StateReader;
+use crate::records::SnapshotRecord;
+use crate::result::OpResult;
+
+/// Most snapshots that one discard reads.
+const SEARCH_ROWS_MAX: usize = 1 << 16;
+
+/// A snapshot of the name.
+pub(crate) type SnapshotRow = (SnapshotKey, SnapshotRecord);
+
+/// What a discard changes.
+pub(crate) struct DiscardPlan {
+    pub(crate) target: DiscardTarget,
+    /// The version that becomes the newest listed entry. It gets the name, unless a writer has
+    /// reserved it.
+    pub(crate) successor: Option<SnapshotRow>,
+}
+
+/// The entry that a discard takes off the list.
+pub(crate) enum DiscardTarget {
+    /// The current file, and the `search_end` for its snapshot.
+    Current { search_end: Time },
+    /// An old version or a marker.
+    Old(SnapshotRow),
+}
+
+/// Reads the snapshots of a name, the newest first.
+struct VersionSearch<'a> {
+    read: StateReader<'a>,
+    dir: InodeId,
+    name: &'a Name,
+    /// The remaining snapshots were created before this time.
+    end: Time,
+    rows_left: usize,
+}
+
+impl StateReader<'_> {
+    /// Finds the entry that a request names, and the version that takes its place.
+    pub(crate) fn plan_discard(self, request: &DiscardVersion) -> OpResult<DiscardPlan> {
+        let current = match self.dentry(request.dir, &request.name)? {
+            Some(dentry) => dentry.unlocked()?,
+            None => None,
+        };
+        let mut search = VersionSearch {
+            read: self,
+            dir: request.dir,
+            name: &request.name,
+            end: Time(u64::MAX),
+            rows_left: SEARCH_ROWS_MAX,
+        };
+        let (target, next) = match current {
+            Some(file) if file == request.inode && file.kind() == InodeKind::File => {
+                search.below_current()?
+            }
+            Some(_) => (search.find_snapshot(request.inode)?, None),
+            None => search.among_snapshots(request.inode)?,
+        };
+        let successor =
+            next.filter(|(_, record)| record.removed > request.since && !record.kind.is_marker());
+        Ok(DiscardPlan { target, successor })
+    }
+}
+
+impl VersionSearch<'_> {
+    /// Returns the current file as the target, and the newest listed snapshot.
+    fn below_current(&mut self) -> OpResult<(DiscardTarget, Option<SnapshotRow>)> {
+        let first = self.find(|_, record| is_discardable(record))?;
+        let search_end = first
+            .as_ref()
+            .map_or(Time(0), |(key, _)| key.created.plus_ms(1));
+        let next = match first {
+            Some((key, record)) if !is_listed(&key, &record) => self.find(is_listed)?,
+            first => first,
+        };
+        Ok((DiscardTarget::Current { search_end }, next))
+    }
+
+    /// Returns the snapshot of an inode. If it is the newest listed one, also returns the next.
+    fn among_snapshots(
+        &mut self,
+        inode: InodeId,
+    ) -> OpResult<(DiscardTarget, Option<SnapshotRow>)> {
+        let first = self.find(|key, record| is_listed(key, record) || is_of(record, inode))?;
+        let (key, record) = first.ok_or(Refusal::NoSnapshot)?;
+        if !is_of(&record, inode) {
+            return Ok((self.find_snapshot(inode)?, None));
+        }
+        let next = if is_listed(&key, &record) {
+            self.find(is_listed)?
+        } else {
+            None
+        };
+        Ok((DiscardTarget::Old((key, record)), next))
+    }
+
+    fn find_snapshot(&mut self, inode: InodeId) -> OpResult<DiscardTarget> {
+        let found = self.find(|_, record| is_of(record, inode))?;
+        Ok(DiscardTarget::Old(found.ok_or(Refusal::NoSnapshot)?))
+    }
+
+    /// Returns the next snapshot that `is_wanted` accepts. It must accept only discardable ones.
+    fn find(
+        &mut self,
+        is_wanted: impl Fn(&SnapshotKey, &SnapshotRecord) -> bool,
+    ) -> OpResult<Option<SnapshotRow>> {
+        while self.end > Time(0) {
+            if self.rows_left == 0 {
+                return Err(InvalidArgument::List.into());
+            }
+            let range = (Time(0), self.end, ScanDirection::Backward);
+            let rows_left = &mut self.rows_left;
+            let is_last = |key: &SnapshotKey, record: &SnapshotRecord| {
+                *rows_left -= 1;
+                *rows_left == 0 || record.search_end.is_some() || is_wanted(key, record)
+            };
+            let mut rows = self
+                .read
+                .versions_until(self.dir, self.name, range, is_last)?;
+            let Some((key, record)) = rows.pop() else {
+                break;
+            };
+            self.end = key.created.min(record.search_end.unwrap_or(key.created));
+            if is_wanted(&key, &record) {
+                return Ok(Some((key, record)));
+            }
+        }
+        Ok(None)
+    }
+}
+
+fn is_discardable(record: &SnapshotRecord) -> bool {
+    match record.kind {
+        SnapshotKind::Version => record.owned && record.inode.kind() == InodeKind::File,
+        SnapshotKind::Discarded => false,
+        SnapshotKind::Marker | SnapshotKind::NullMarker => true,
+    }
+}
+
+fn is_of(record: &SnapshotRecord, inode: InodeId) -> bool {
+    record.inode == inode && is_discardable(record)
+}
+
+/// Ignores [`DiscardVersion::since`]: all snapshots that it hides are older than the listed ones.
+fn is_listed(key: &SnapshotKey, record: &SnapshotRecord) -> bool {
+    let was_shown = key.created != record.removed;
+    record.kind.is_marker() || (is_discardable(record) && was_shown && !record.collecting)
+}
