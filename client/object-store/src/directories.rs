@@ -150,7 +150,7 @@ impl ObjectTree {
         let is_spent = |own: &Attributes| own.size == 0 && is_implicit(own);
         if !found.attributes.as_ref().is_some_and(is_spent)
             || !self.is_unwanted(found.inode).await?
-            || (self.client.policies(found.inode).await?.snapshot.keep_ms).is_none()
+            || self.is_managed(found.inode).await?
         {
             return Ok(false);
         }
@@ -166,6 +166,16 @@ impl ObjectTree {
             return restored.await.map(|()| false);
         }
         Ok(true)
+    }
+
+    /// Returns true if a directory keeps old versions for ever, or has a policy or a quota of its
+    /// own. A new directory of the same name would not have them.
+    async fn is_managed(&self, dir: InodeId) -> Result<bool, ClientError> {
+        let origins = self.client.policy_origins(dir).await?;
+        let quotas = self.client.quotas(dir).await?;
+        Ok(origins.values().any(|origin| *origin == dir)
+            || quotas.iter().any(|one| one.quota.dir == dir)
+            || self.client.policies(dir).await?.snapshot.keep_ms.is_none())
     }
 
     /// Returns true for an implicit directory without a record.

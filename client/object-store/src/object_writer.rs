@@ -109,6 +109,11 @@ impl ObjectWriter {
         Ok(())
     }
 
+    /// The upload whose parts it puts together.
+    pub const fn upload(&self) -> Option<UploadId> {
+        self.upload
+    }
+
     /// Bytes so far.
     pub fn len(&self) -> u64 {
         self.file.len()

@@ -2,7 +2,7 @@
 
 use eggs_client::ClientError;
 use eggs_proto::shard::{DiscardVersion, MarkDeleted, MarkerKind, Replace};
-use eggs_proto::{AttributeChange, InodeId, NewTime, Refusal};
+use eggs_proto::{AttributeChange, InodeId, NewTime, Refusal, Time};
 
 use crate::directories::{IMPLICIT, RACES_MAX};
 use crate::history::HistoryEntry;
@@ -87,17 +87,31 @@ impl ObjectTree {
         let Some(dir) = dir.map_err(failed(key))? else {
             return Ok(());
         };
+        // A key that a mount has deleted has no marker that would stop the shard from restoring.
+        let since = match self.is_absence_above(key, inode).await? {
+            true => Time(u64::MAX),
+            false => self.versioning.since(),
+        };
         let change = DiscardVersion {
             dir,
             name: key.name().clone(),
             inode,
-            since: self.versioning.since(),
+            since,
         };
         match self.client.discard_version(change).await {
             // Another client has deleted it.
             Err(ClientError::Refused(Refusal::NoSnapshot | Refusal::NotFound)) => Ok(()),
             discarded => discarded.map_err(failed(key)),
         }
+    }
+
+    /// Returns true if this file is the newest version of a key, and was deleted outside of S3.
+    async fn is_absence_above(&self, key: &ObjectKey, file: InodeId) -> Result<bool, ObjectError> {
+        if self.current(key).await?.is_some() {
+            return Ok(false);
+        }
+        let entries = self.history(key).await?.entries;
+        Ok(matches!(entries.first(), Some(HistoryEntry::Absence(old)) if old.inode == file))
     }
 
     /// While versioning is suspended, a new `null` version or marker replaces the one before.

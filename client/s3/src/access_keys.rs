@@ -9,7 +9,7 @@ use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 
 use crate::access_file::{AccessEntry, AccessFile};
-use crate::request_rules::{AccessLevel, access_level, refuse_unknown};
+use crate::request_rules::{AccessLevel, access_level, refuse_unknown, refuse_unsigned};
 
 /// Who may use the server.
 pub struct AccessKeys {
@@ -127,7 +127,11 @@ impl S3Access for AccessGate {
         let id = context.credentials().map(|signed| &*signed.access_key);
         let (operation, query) = (context.s3_op().name(), context.uri().query());
         let bucket = context.s3_path().get_bucket_name();
-        self.0.check(id, bucket, access_level(operation, query))?;
+        let level = access_level(operation, query);
+        self.0.check(id, bucket, level)?;
+        if level == AccessLevel::Write {
+            refuse_unsigned(query, context.headers())?;
+        }
         refuse_unknown(operation, query, context.headers())
     }
 }

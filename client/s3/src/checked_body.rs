@@ -17,6 +17,7 @@ use s3s::{Body, S3Result, TrailingHeaders, s3_error as answer};
 use tokio::time::timeout;
 
 use crate::checksums::{ContentHasher, ContentSums, KINDS, kind_named, name_of};
+use crate::request_rules::refuse_unknown_elements;
 use crate::s3_errors::s3_error;
 
 /// How long a client may pause within a body.
@@ -86,6 +87,14 @@ impl<'a> ExpectedSums<'a> {
             hasher.update(&bytes);
             writer.write(&bytes).await.map_err(s3_error)?;
         }
+        // s3s does not compare a body in chunks with its announced length.
+        let announced = self.headers.get("x-amz-decoded-content-length");
+        if announced.is_some_and(|bytes| *bytes != writer.len().to_string()) {
+            return Err(answer!(
+                IncompleteBody,
+                "x-amz-decoded-content-length is not the length of the body"
+            ));
+        }
         let sums = hasher.finish();
         self.check(&sums, trailers)?;
         Ok(sums)
@@ -107,29 +116,29 @@ impl<'a> ExpectedSums<'a> {
     }
 }
 
-/// The sums of an XML document, which s3s reads before an operation sees the request.
-#[derive(Clone)]
-pub struct DocumentSums(Arc<Mutex<Option<ContentHasher>>>);
+/// A copy of an XML document, which s3s reads before an operation sees the request. s3s limits its
+/// size.
+#[derive(Clone, Default)]
+pub struct SentDocument(Arc<Mutex<Vec<u8>>>);
 
-impl DocumentSums {
-    /// Returns a body that has the same bytes, and hashes them on their way.
+impl SentDocument {
+    /// Returns a body that has the same bytes, and copies them on their way.
     pub fn of(body: Body) -> (Self, Body) {
-        let hasher = Arc::new(Mutex::new(Some(ContentHasher::new(&KINDS))));
-        let copy = Self(hasher.clone());
-        let body = body.map_err(io::Error::other).inspect_ok(move |bytes| {
-            if let Some(hasher) = hasher.lock().as_mut() {
-                hasher.update(bytes);
-            }
-        });
+        let copy = Self::default();
+        let seen = copy.0.clone();
+        let body = body.map_err(io::Error::other);
+        let body = body.inspect_ok(move |bytes| seen.lock().extend_from_slice(bytes));
         (copy, StreamingBlob::wrap(body).into())
     }
 
-    /// Refuses a document that has changed on its way.
+    /// Refuses a document that has changed on its way, or that s3s has read only in part.
     pub fn check(&self, headers: &HeaderMap) -> S3Result<()> {
-        let hasher = self.0.lock().take();
-        hasher.map_or(Ok(()), |hasher| {
-            ExpectedSums::of(headers)?.check(&hasher.finish(), None)
-        })
+        let document = std::mem::take(&mut *self.0.lock());
+        let expected = ExpectedSums::of(headers)?;
+        let mut hasher = ContentHasher::new(&expected.kinds);
+        hasher.update(&document);
+        expected.check(&hasher.finish(), None)?;
+        refuse_unknown_elements(&document)
     }
 }
 
@@ -140,7 +149,7 @@ mod tests {
     async fn check(headers: &[(&'static str, &str)]) -> Result<(), String> {
         let headers = headers.iter();
         let headers = headers.map(|(name, value)| (name.parse().unwrap(), value.parse().unwrap()));
-        let (copy, body) = DocumentSums::of("hello".to_owned().into());
+        let (copy, body) = SentDocument::of("hello".to_owned().into());
         assert_eq!(body.try_collect::<Vec<_>>().await.unwrap(), ["hello"]);
         let checked = copy.check(&headers.collect());
         checked.map_err(|error| error.code().as_str().to_owned())

@@ -77,18 +77,29 @@ pub struct WriteConditions {
 }
 
 impl WriteConditions {
-    /// Makes an object visible if the conditions hold at that moment.
+    /// Makes an object visible if the conditions hold at that moment. If two completions of one
+    /// upload run at the same time, the slower one returns the object of the faster one.
     pub async fn finish(
         &self,
         tree: &ObjectTree,
         key: &ObjectKey,
         writer: &mut ObjectWriter,
     ) -> S3Result<FoundObject> {
-        for _ in 0..RACES_MAX {
-            let condition = match (&self.matches, &self.differs) {
-                (None, None) => PutCondition::Always,
-                (_, _) => self.check(described(tree, key).await?.as_ref())?,
-            };
+        let upload = writer.upload();
+        let is_same_upload = |object: &mut FoundObject| {
+            upload.is_some() && object.record.as_ref().and_then(|own| own.upload) == upload
+        };
+        for attempt in 0..RACES_MAX {
+            // Other writers of the key must not make a completion without conditions fail.
+            let is_guarded = upload.is_some() && attempt < 2;
+            let mut condition = PutCondition::Always;
+            if is_guarded || self.matches.is_some() || self.differs.is_some() {
+                let mut current = described(tree, key).await?;
+                if let Some(object) = current.take_if(is_same_upload) {
+                    return Ok(object);
+                }
+                condition = self.check(current.as_ref())?;
+            }
             match writer.finish(condition).await {
                 Err(ObjectError::Exists { .. } | ObjectError::Changed { .. }) => {}
                 finished => return finished.map_err(s3_error),

@@ -5,15 +5,15 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::header::{
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_RANGE,
-    CONTENT_TYPE, HeaderName, HeaderValue, ORIGIN, VARY,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONTENT_LENGTH,
+    CONTENT_RANGE, CONTENT_TYPE, HeaderName, HeaderValue, ORIGIN, VARY,
 };
 use hyper::service::Service;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use s3s::service::S3Service;
 use s3s::{Body, HttpError, S3Error, S3ErrorCode, S3Result, s3_error as answer};
 
-use crate::checked_body::DocumentSums;
+use crate::checked_body::SentDocument;
 use crate::checksums::{ContentHasher, KINDS};
 use crate::cors::{CORS_SETTING, CorsRule, CrossOrigin};
 use crate::object_service::ObjectService;
@@ -69,9 +69,9 @@ impl HttpService {
         } else {
             copy_parameters(head.uri.query(), &mut head.headers);
             if has_document(&head) {
-                let sums;
-                (sums, body) = DocumentSums::of(body);
-                head.extensions.insert(sums);
+                let document;
+                (document, body) = SentDocument::of(body);
+                head.extensions.insert(document);
             }
             let has_attributes = parameters(head.uri.query()).any(|(name, _)| name == "attributes");
             let answer = self.s3.call(Request::from_parts(head, body)).await?;
@@ -159,9 +159,11 @@ fn copy_parameters(query: Option<&str>, headers: &mut HeaderMap) {
 /// A document in signed chunks is not hashed: its bytes are not those that the sums are about.
 fn has_document(head: &hyper::http::request::Parts) -> bool {
     let mut query = parameters(head.uri.query());
+    let is_bucket = !head.uri.path().trim_matches('/').contains('/');
     matches!(head.method, Method::PUT | Method::POST)
+        && head.headers.contains_key(CONTENT_LENGTH)
         && !head.headers.contains_key("x-amz-decoded-content-length")
-        && query.any(|(name, _)| DOCUMENTS.contains(&name.as_ref()))
+        && (is_bucket || query.any(|(name, _)| DOCUMENTS.contains(&name.as_ref())))
 }
 
 /// Adds the id of the request to its answer, and the fields that an error has left in its headers.

@@ -10,7 +10,7 @@ use s3s::dto::{self, Owner};
 use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, s3_error as answer};
 
 use crate::access_keys::AccessKeys;
-use crate::checked_body::DocumentSums;
+use crate::checked_body::SentDocument;
 use crate::s3_errors::{bucket_error, s3_error};
 
 /// Serves the directories of a tree as buckets.
@@ -51,7 +51,7 @@ impl ObjectService {
 
     /// Separates the fields of the operation from the rest of a request.
     fn begin<T>(&self, request: S3Request<T>) -> S3Result<(S3Call, T)> {
-        if let Some(document) = request.extensions.get::<DocumentSums>() {
+        if let Some(document) = request.extensions.get::<SentDocument>() {
             document.check(&request.headers)?;
         }
         let call = S3Call {

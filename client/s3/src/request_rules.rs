@@ -4,6 +4,8 @@
 //! "done" for a request that was not carried out: to s3s, `PUT /bucket/key?renameObject` stores an
 //! empty object. So the server refuses a change that has anything unknown in it.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use hyper::HeaderMap;
 use s3s::{S3Result, s3_error as answer};
 
@@ -28,13 +30,22 @@ const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
         Write,
         "uploadId if-match if-none-match",
     ),
-    ("CopyObject", Write, "if-match if-none-match"),
+    // No object has annotations, so a copy has none under either directive.
+    (
+        "CopyObject",
+        Write,
+        "if-match if-none-match x-amz-object-annotation-directive",
+    ),
     ("CreateBucket", Write, ""),
     ("CreateMultipartUpload", Write, "uploads"),
     ("DeleteBucket", Write, ""),
     ("DeleteBucketCors", Write, "cors"),
     ("DeleteBucketTagging", Write, "tagging"),
-    ("DeleteObject", Write, "versionId if-match"),
+    (
+        "DeleteObject",
+        Write,
+        "versionId if-match x-amz-if-match-last-modified-time x-amz-if-match-size",
+    ),
     ("DeleteObjectTagging", Write, "tagging versionId"),
     ("DeleteObjects", Write, "delete"),
     ("GetBucketAcl", Read, "acl"),
@@ -62,7 +73,11 @@ const OPERATIONS: [(&str, AccessLevel, &str); 37] = [
     ("PutObjectAcl", Write, "acl versionId"),
     ("PutObjectTagging", Write, "tagging versionId"),
     ("UploadPart", Write, "uploadId partNumber"),
-    ("UploadPartCopy", Write, "uploadId partNumber"),
+    (
+        "UploadPartCopy",
+        Write,
+        "uploadId partNumber x-amz-copy-source-range",
+    ),
 ];
 /// Query parameters of signatures, and the name of the operation, which some SDKs add.
 const SIGNING: &str = "x-id AWSAccessKeyId Expires Signature content-md5 content-type";
@@ -78,11 +93,15 @@ const HEADERS: &str = "acl api-version bucket-object-lock-enabled bypass-governa
     checksum-algorithm checksum-crc32 checksum-crc32c checksum-crc64nvme checksum-mode \
     checksum-sha1 checksum-sha256 checksum-type content-sha256 copy-source copy-source-if-match \
     copy-source-if-modified-since copy-source-if-none-match copy-source-if-unmodified-since \
-    copy-source-range date decoded-content-length expected-bucket-owner if-match-initiated-time \
-    if-match-last-modified-time if-match-size meta- metadata-directive mp-object-size \
+    date decoded-content-length expected-bucket-owner meta- metadata-directive mp-object-size \
     object-ownership request-payer sdk-checksum-algorithm security-token \
     server-side-encryption-bucket-key-enabled source-expected-bucket-owner storage-class tagging \
     tagging-directive trailer user-agent";
+/// The elements of the XML documents that the operations look at.
+const ELEMENTS: &str = "AllowedHeader AllowedMethod AllowedOrigin CORSConfiguration CORSRule \
+    CreateBucketConfiguration Delete ETag ExposeHeader ID Key LastModifiedTime LocationConstraint \
+    MaxAgeSeconds MfaDelete Object Quiet Size Status Tag TagSet Tagging Value VersionId \
+    VersioningConfiguration ?xml";
 
 fn has(list: &str, name: &str) -> bool {
     let mut all = list.split(' ').filter(|known| !known.is_empty());
@@ -114,14 +133,19 @@ pub fn refuse_unknown(operation: &str, query: Option<&str>, headers: &HeaderMap)
     };
     let is_unknown = |name: &str, value: &str| {
         let is_header = name.to_ascii_lowercase().starts_with("x-amz-"); // see `http_service`
-        let is_tolerated = *level != Write && (!value.is_empty() || has(MAY_BE_EMPTY, name));
+        let is_subresource = value.is_empty() && name.starts_with(char::is_alphabetic);
+        let is_tolerated = *level != Write && (!is_subresource || has(MAY_BE_EMPTY, name));
         !(has(own, name) || has(SIGNING, name) || is_header || is_tolerated)
     };
     let parameter = parameters(query).find(|(name, value)| is_unknown(name, value));
     let mut names = headers.keys().map(|name| name.as_str());
-    let header = names.find(|name| match name.strip_prefix("x-amz-") {
-        Some(name) => !has(HEADERS, name),
-        None => has(CONDITIONS, name) && !has(own, name),
+    let header = names.find(|name| {
+        // s3s takes an empty condition for none.
+        let is_own = has(own, name) && !headers[*name].is_empty();
+        match name.strip_prefix("x-amz-") {
+            Some(short) => !is_own && !has(HEADERS, short),
+            None => !is_own && has(CONDITIONS, name),
+        }
     });
     let parameter = parameter.as_ref().map(|(name, _)| name.as_ref());
     match parameter.or(header.filter(|_| *level == Write)) {
@@ -131,6 +155,43 @@ pub fn refuse_unknown(operation: &str, query: Option<&str>, headers: &HeaderMap)
         )),
         None => Ok(()),
     }
+}
+
+/// Refuses a document with parts that s3s would skip: unknown elements, such as the tags of a new
+/// bucket, and CDATA sections.
+pub fn refuse_unknown_elements(document: &[u8]) -> S3Result<()> {
+    let document = String::from_utf8_lossy(document);
+    let is_end = |letter: char| letter.is_whitespace() || matches!(letter, '>' | '/');
+    let tags = document.split('<').skip(1);
+    let mut names = tags.filter_map(|tag| tag.split(is_end).next());
+    match names.find(|name| !name.is_empty() && !has(ELEMENTS, name)) {
+        Some(name) => Err(answer!(
+            NotImplemented,
+            "this server cannot do what the element '{name:.64}' asks"
+        )),
+        None => Ok(()),
+    }
+}
+
+/// A presigned URL permits one request. So each `x-amz-` header must be among its signed headers,
+/// or have the same value in its query. A signature of version 2 covers all such headers anyway.
+pub fn refuse_unsigned(query: Option<&str>, headers: &HeaderMap) -> S3Result<()> {
+    let signed = parameters(query).find(|(name, _)| name == "X-Amz-SignedHeaders");
+    let Some((_, signed)) = signed else {
+        return Ok(());
+    };
+    let signed = signed.split(';').chain(["x-amz-content-sha256"]);
+    let signed: BTreeSet<_> = signed.collect();
+    let in_query = parameters(query).map(|(name, value)| (name.to_ascii_lowercase(), value));
+    let in_query: BTreeMap<_, _> = in_query.collect();
+    for (name, value) in headers {
+        let name = name.as_str();
+        let is_in_query = in_query.get(name).is_some_and(|own| *value == **own);
+        if name.starts_with("x-amz-") && !signed.contains(name) && !is_in_query {
+            return Err(answer!(AccessDenied, "the header {name} is not signed"));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -152,15 +213,37 @@ mod tests {
         assert!(is_refused("PutObject", "", "x-amz-server-side-encryption"));
         assert!(is_refused("PutObject", "", "if-unmodified-since"));
         assert!(is_refused("UploadPart", "", "if-match"));
+        assert!(is_refused("CopyObject", "", "x-amz-copy-source-range"));
+        assert!(is_refused("DeleteObjects", "", "x-amz-if-match-size"));
+        assert!(!is_refused("DeleteObject", "", "x-amz-if-match-size"));
         assert!(is_refused("DeleteBucket", "somethingNew", "host"));
         assert!(is_refused("PutBucketPolicy", "policy", "host"));
     }
 
     #[test]
     fn reads_are_refused_only_for_unknown_subresources() {
-        assert!(!is_refused("GetObject", "v=2", "x-amz-te"));
+        assert!(!is_refused("GetObject", "v=2&1700000000", "x-amz-te"));
         assert!(!is_refused("ListObjects", "prefix=&delimiter=", "host"));
         assert!(is_refused("ListObjects", "somethingNew", "host"));
+    }
+
+    #[test]
+    fn documents_with_unknown_elements_are_refused() {
+        let known = r#"<?xml version="1.0"?><Delete xmlns="x"><Object><Key/></Object></Delete>"#;
+        assert!(refuse_unknown_elements(known.as_bytes()).is_ok());
+        assert!(refuse_unknown_elements(b"<CreateBucketConfiguration><Tags>").is_err());
+    }
+
+    #[test]
+    fn a_presigned_url_takes_only_the_headers_that_it_names() {
+        let header = ("x-amz-meta-a".parse().unwrap(), "1".parse().unwrap());
+        let headers = HeaderMap::from_iter([header]);
+        let is_taken = |rest| {
+            let query = format!("X-Amz-SignedHeaders=host{rest}");
+            refuse_unsigned(Some(&query), &headers).is_ok()
+        };
+        assert!(is_taken("%3Bx-amz-meta-a") && is_taken("&X-Amz-Meta-A=1"));
+        assert!(!is_taken("") && !is_taken("&x-amz-meta-a=2"));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use eggs_object_store::{
 };
 use eggs_proto::FileTime;
 use hex_simd::AsciiCase;
+use hyper::header::{HeaderName, HeaderValue};
 use object_store::Attribute;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use s3s::dto::{ETag, EncodingType, Metadata, Timestamp, TimestampFormat};
@@ -62,12 +63,17 @@ impl ObjectHeaders {
         }
     }
 
-    /// As a client is told them.
+    /// As a client is told them. Leaves out what a mount has stored and no header can hold.
     pub fn of(properties: &ObjectProperties) -> Self {
         let (attributes, expires) = (&properties.attributes, properties.expires.as_deref());
-        let text = |name| attributes.get(&name).map(|value| value.to_string());
+        let text = |name| {
+            let text = attributes.get(&name).map(|value| value.to_string());
+            text.filter(|text| HeaderValue::try_from(text).is_ok())
+        };
         let metadata = attributes.iter().filter_map(|(name, value)| match name {
-            Attribute::Metadata(name) => Some((name.to_string(), value.to_string())),
+            Attribute::Metadata(name) if HeaderName::from_bytes(name.as_bytes()).is_ok() => {
+                Some((name.to_string(), value.to_string()))
+            }
             _other => None, // non-exhaustive: the others are below
         });
         Self {
@@ -215,6 +221,17 @@ mod tests {
             Some("b")
         );
         assert_eq!(own_encoding("aws-chunked"), None);
+    }
+
+    #[test]
+    fn attributes_that_no_header_can_hold_are_left_out() {
+        let headers = ObjectHeaders {
+            cache_control: Some("two\nlines".to_owned()),
+            metadata: Some([("a b".to_owned(), "c".to_owned())].into_iter().collect()),
+            ..ObjectHeaders::default()
+        };
+        let back = ObjectHeaders::of(&headers.into_properties(ObjectTags::new()));
+        assert!(back.cache_control.is_none() && back.metadata.unwrap().is_empty());
     }
 
     #[test]

@@ -123,6 +123,10 @@ impl WantedObject {
     /// made the object before this one begins, or while it runs.
     async fn complete(&self) -> S3Result<FoundObject> {
         if let Some(object) = self.completed().await? {
+            // The first request ends with its connection, which may be before it has cleaned up.
+            if let Ok(upload) = self.tree.upload(&self.key, self.id).await {
+                upload.clean_up().await;
+            }
             return Ok(object);
         }
         match self.assemble().await {

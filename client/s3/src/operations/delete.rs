@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_object_store::{KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId};
+use eggs_object_store::{KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId, Versioning};
 use futures::stream::{self, StreamExt as _};
 use s3s::dto::{
     Delete, DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput,
@@ -11,7 +11,7 @@ use s3s::dto::{
 use s3s::{S3Result, s3_error as answer};
 
 use super::get::parse_version;
-use crate::conditions::{DeleteConditions, RACES_MAX, conflict, described};
+use crate::conditions::{DeleteConditions, RACES_MAX, conflict, described, failed};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
 use crate::unsupported::unsupported;
@@ -136,8 +136,8 @@ async fn delete_listed(
     }
 }
 
-/// Returns the id of the delete marker that was made or removed. Deleting what is not there is no
-/// error, even under a condition.
+/// Returns the id of the delete marker that was made or removed. Deleting a key that never was
+/// there is no error, even under a condition.
 async fn delete(
     tree: &ObjectTree,
     key: &str,
@@ -155,7 +155,7 @@ async fn delete(
         let deleted = match version {
             None => {
                 let Some(object) = described(tree, &key).await? else {
-                    return Ok(None);
+                    return check_deleted(tree, &key, conditions).await.map(|()| None);
                 };
                 conditions.check(&object)?;
                 tree.delete(&key, Some(&object)).await
@@ -177,4 +177,24 @@ async fn delete(
         }
     }
     Err(conflict())
+}
+
+/// A delete marker has no ETag, size or time that a condition could name.
+async fn check_deleted(
+    tree: &ObjectTree,
+    key: &ObjectKey,
+    conditions: &DeleteConditions,
+) -> S3Result<()> {
+    let any = DeleteConditions {
+        matches: Some(ETagCondition::Any),
+        ..DeleteConditions::default()
+    };
+    if tree.versioning() == Versioning::Off || *conditions == any {
+        return Ok(());
+    }
+    let history = tree.history(key).await.map_err(s3_error)?;
+    match history.entries.is_empty() {
+        true => Ok(()),
+        false => Err(failed("If-Match")),
+    }
 }

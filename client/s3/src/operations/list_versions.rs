@@ -29,6 +29,36 @@ struct VersionEntry {
     is_latest: bool,
 }
 
+/// Where a listing goes on within the versions of a key. A client may delete the last version that
+/// it has seen, so the markers of the server also name the next one: `LAST.NEXT`.
+#[derive(Clone, Copy)]
+struct VersionMarker {
+    last: VersionId,
+    next: Option<VersionId>,
+}
+
+impl VersionMarker {
+    /// Returns `None` for `LAST.`: the key has no more versions.
+    fn parse(text: &str) -> S3Result<Option<Self>> {
+        let (last, next) = match text.split_once('.') {
+            Some((_, "")) => return Ok(None),
+            Some((last, next)) => (last, Some(parse_version(next)?)),
+            None => (text, None),
+        };
+        let last = parse_version(last)?;
+        Ok(Some(Self { last, next }))
+    }
+
+    /// The text of the marker between two entries; `None` after a common prefix.
+    fn between(last: &VersionEntry, next: &VersionEntry) -> Option<String> {
+        let (id, _) = last.version.as_ref()?;
+        Some(match &next.version {
+            Some((next_id, _)) if next.key == last.key => format!("{id}.{next_id}"),
+            Some(_) | None => format!("{id}."),
+        })
+    }
+}
+
 impl S3Call {
     pub async fn list_object_versions(
         &self,
@@ -58,11 +88,10 @@ impl S3Call {
             ));
         }
         let listing = listing_of(&prefix, &after, &delimiter, max);
-        let mut entries = entries(&tree, listing, marker.map(parse_version).transpose()?).await?;
-        let is_truncated = max > 0 && entries.len() > max as usize;
-        entries.truncate(max as usize);
-        let last = entries.last().filter(|_| is_truncated);
-        let next_version = last.and_then(|last| last.version.as_ref());
+        let marker = marker.map_or(Ok(None), VersionMarker::parse)?;
+        let mut entries = entries(&tree, listing, marker).await?;
+        let next = entries.drain(entries.len().min(max as usize)..).next();
+        let border = entries.last().zip(next.as_ref());
         let mut output = ListObjectVersionsOutput {
             name: Some(bucket),
             prefix: Some(encoding.apply(prefix)),
@@ -70,9 +99,10 @@ impl S3Call {
             key_marker: Some(encoding.apply(after)),
             version_id_marker: Some(version_id_marker.unwrap_or_default()),
             max_keys: Some(max),
-            is_truncated: Some(is_truncated),
-            next_key_marker: encoding.map(last.map(|last| last.key.clone())),
-            next_version_id_marker: next_version.map(|(id, _)| id.to_string()),
+            is_truncated: Some(border.is_some()),
+            next_key_marker: encoding.map(border.map(|(last, _)| last.key.clone())),
+            next_version_id_marker: border
+                .and_then(|(last, next)| VersionMarker::between(last, next)),
             encoding_type,
             ..ListObjectVersionsOutput::default()
         };
@@ -129,7 +159,7 @@ impl S3Call {
 async fn entries(
     tree: &ObjectTree,
     listing: KeyListing<'_>,
-    marker: Option<VersionId>,
+    marker: Option<VersionMarker>,
 ) -> S3Result<Vec<VersionEntry>> {
     let mut found = Vec::from_iter(rest_of_key(tree, listing, marker).await?);
     let mut walk = tree.list_versions(listing).await.map_err(s3_error)?;
@@ -165,7 +195,7 @@ async fn entries(
 async fn rest_of_key(
     tree: &ObjectTree,
     listing: KeyListing<'_>,
-    marker: Option<VersionId>,
+    marker: Option<VersionMarker>,
 ) -> S3Result<Option<(KeyEntry, usize)>> {
     let is_listed = listing.after.starts_with(listing.prefix)
         && common_prefix(listing.after, listing.prefix, listing.delimiter).is_none()
@@ -174,10 +204,17 @@ async fn rest_of_key(
         return Ok(None);
     };
     let history: KeyHistory = tree.history(&key).await.map_err(s3_error)?;
-    // A client that deletes page by page has deleted the marker, and all versions before it.
-    let found = tree.locate(&history, marker).await.map_err(s3_error)?;
-    let from = found.map_or(0, |(at, _)| at + 1);
-    Ok(Some((KeyEntry::History(history), from)))
+    let mut places = Vec::from_iter(marker.next.map(|next| (next, 0)));
+    places.push((marker.last, 1));
+    // After a rename on a mount, several versions of a key may have the id `null`.
+    places.sort_by_key(|(id, step)| (*id == VersionId::Null, *step == 0));
+    for (id, step) in places {
+        if let Some((at, _)) = tree.locate(&history, id).await.map_err(s3_error)? {
+            return Ok(Some((KeyEntry::History(history), at + step)));
+        }
+    }
+    // If both are gone, it is better to repeat versions than to leave some out.
+    Ok(Some((KeyEntry::History(history), 0)))
 }
 
 async fn describe(
