@@ -45,6 +45,8 @@ pub struct ObjectWriter {
     pub(crate) upload: Option<UploadId>,
     /// True if the file has its extended attributes.
     is_sealed: bool,
+    /// True if the file has its inode, and so outlives its directory.
+    is_reserved: bool,
 }
 
 impl ObjectTree {
@@ -74,6 +76,7 @@ impl ObjectTree {
             record: None,
             upload: None,
             is_sealed: false,
+            is_reserved: false,
         }
     }
 }
@@ -81,7 +84,7 @@ impl ObjectTree {
 impl ObjectWriter {
     /// Appends bytes. If the future is dropped, the first part of them may be there: `len` tells.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), ObjectError> {
-        self.check_room(bytes.len() as u64)?;
+        self.prepare_for(bytes.len() as u64).await?;
         self.file.write(bytes).await.map_err(failed(&self.key))
     }
 
@@ -96,17 +99,36 @@ impl ObjectWriter {
             let bytes = &object.inline[range.start as usize..range.end as usize];
             return self.write(bytes).await;
         }
-        self.check_room(range.end - range.start)?;
+        self.prepare_for(range.end - range.start).await?;
         let reader = self.tree.read(object).await?;
         let copied = self.file.append_from(&reader, range).await;
         copied.map_err(failed(&object.key))
     }
 
-    fn check_room(&self, more: u64) -> Result<(), ObjectError> {
-        if self.key.is_directory() && self.len() + more > DIRECTORY_CONTENT_BYTES_MAX as u64 {
+    /// Gives the file its inode before content leaves the memory of the writer. Another client may
+    /// remove the directory at any time, and a removed directory refuses new inodes.
+    async fn prepare_for(&mut self, more: u64) -> Result<(), ObjectError> {
+        if self.len() + more <= DIRECTORY_CONTENT_BYTES_MAX as u64 {
+            return Ok(());
+        }
+        if self.key.is_directory() {
             return Err(self.key.refuse(BadKey::Directory));
         }
-        Ok(())
+        for _ in 0..RACES_MAX {
+            if self.reserve().await? {
+                return Ok(());
+            }
+            self.follow_directory().await?;
+        }
+        Err(self.tree.contended(&self.key).await)
+    }
+
+    /// Gives the file its inode. Returns false if the directory is gone.
+    pub(crate) async fn reserve(&mut self) -> Result<bool, ObjectError> {
+        if !self.is_reserved {
+            self.is_reserved = has_inode(&mut self.file, &self.key).await?;
+        }
+        Ok(self.is_reserved)
     }
 
     /// The upload whose parts it puts together.
@@ -164,7 +186,10 @@ impl ObjectWriter {
         &mut self,
         condition: PutCondition,
     ) -> Result<Option<FoundObject>, ObjectError> {
-        self.seal().await.map_err(failed(&self.key))?;
+        match self.seal().await {
+            Err(error) if error.is_not_found() => return Ok(None),
+            sealed => sealed.map_err(failed(&self.key))?,
+        }
         let size = self.len();
         let name = self.key.name();
         let unchanged = AttributeChange::default();
@@ -287,6 +312,9 @@ impl ObjectWriter {
             return Ok(());
         }
         let mut moved = self.tree.writer_in(dir, &self.key).file;
+        if self.is_reserved && !has_inode(&mut moved, &self.key).await? {
+            return Ok(()); // that directory is gone as well: the caller tries again
+        }
         while moved.len() < self.len() {
             let bytes = self.file.read_at(moved.len(), MOVED_BYTES).await;
             let written = moved.write(&bytes.map_err(failed(&self.key))?).await;
@@ -294,5 +322,12 @@ impl ObjectWriter {
         }
         (self.dir, self.file, self.is_sealed) = (dir, moved, false);
         Ok(())
+    }
+}
+
+async fn has_inode(file: &mut FileWriter, key: &ObjectKey) -> Result<bool, ObjectError> {
+    match file.reserve().await {
+        Err(error) if error.is_not_found() => Ok(false),
+        reserved => reserved.map(|_| true).map_err(failed(key)),
     }
 }

@@ -24,9 +24,12 @@ impl OpenUpload {
         }
         // The policies of the object's directory decide how the part is stored.
         let dir = tree.directory_for(key).await?;
-        let is_near = dir.shard() == self.spool.shard();
+        let mut content = tree.writer_in(dir, key);
+        if dir.shard() != self.spool.shard() || !content.reserve().await? {
+            content = tree.writer_in(self.spool, key);
+        }
         Ok(PartWriter {
-            content: tree.writer_in(if is_near { dir } else { self.spool }, key),
+            content,
             key: key.clone(),
             target: PublishTarget::Name {
                 dir: self.spool,

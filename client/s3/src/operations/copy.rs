@@ -7,7 +7,7 @@ use s3s::dto::{
 };
 use s3s::{S3Result, s3_error as answer};
 
-use super::get::find_object;
+use super::get::find_content;
 use super::tags::tags_of_header;
 use crate::checksums::{digest_of, kind_of, shown_of, stored, with_checksum};
 use crate::conditions::{ReadConditions, WriteConditions};
@@ -171,7 +171,7 @@ impl S3Call {
             return Err(answer!(NotImplemented, "there are no access points"));
         };
         let tree = self.bucket(&bucket, expected_owner).await?;
-        let (object, properties) = find_object(&tree, &key, version_id.as_deref()).await?;
+        let (object, properties) = find_content(&tree, &key, version_id.as_deref()).await?;
         conditions.check_source(&object)?;
         Ok(CopyOriginal {
             tree,

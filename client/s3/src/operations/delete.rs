@@ -162,7 +162,7 @@ async fn delete(
             }
             Some(id) => {
                 let Some(found) = tree.version(&key, id).await.map_err(s3_error)? else {
-                    return Ok(None);
+                    return check_gone(tree, &key, id).await.map(|()| None);
                 };
                 let marker = match &found {
                     KeyVersion::Object(object) => conditions.check(object).map(|()| None)?,
@@ -196,5 +196,20 @@ async fn check_deleted(
     match history.entries.is_empty() {
         true => Ok(()),
         false => Err(failed("If-Match")),
+    }
+}
+
+/// A change on a mount gives the content before it another id, but the first id still reads it.
+async fn check_gone(tree: &ObjectTree, key: &ObjectKey, id: VersionId) -> S3Result<()> {
+    let VersionId::Content(content) = id else {
+        return Ok(());
+    };
+    match tree.find_version(key, content).await {
+        Err(ObjectError::NotFound { .. }) => Ok(()),
+        Err(error) => Err(s3_error(error)),
+        Ok(_) => Err(answer!(
+            InvalidRequest,
+            "a mount has changed '{key}', so this content has another id: list the versions"
+        )),
     }
 }

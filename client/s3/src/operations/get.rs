@@ -11,7 +11,7 @@ use s3s::dto::{
     Checksum, GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput,
     Range as WantedRange, StreamingBlob,
 };
-use s3s::{S3Error, S3Result, s3_error as answer};
+use s3s::{S3Error, S3ErrorCode, S3Result, s3_error as answer};
 use sync_wrapper::SyncStream;
 
 use crate::checksums::{shown_of, shown_of_part, with_checksum};
@@ -66,7 +66,7 @@ macro_rules! read_operation {
                 return Err(unsupported());
             };
             let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-            let (object, properties) = find_object(&tree, &key, version.as_deref()).await?;
+            let (object, properties) = find_content(&tree, &key, version.as_deref()).await?;
             let conditions = ReadConditions {
                 matches,
                 differs,
@@ -169,6 +169,30 @@ pub(super) async fn find_object(
             }
             None => return Err(answer!(NoSuchVersion, "'{key}' has no version {id}")),
         },
+    };
+    let properties = tree.describe(&mut object).await.map_err(s3_error)?;
+    Ok((object, properties))
+}
+
+/// The same for a reader of the bytes. A change on a mount gives the content before it another id,
+/// or none, but a client that has noted the first id still gets that content.
+pub(super) async fn find_content(
+    tree: &ObjectTree,
+    key: &str,
+    version: Option<&str>,
+) -> S3Result<(FoundObject, ObjectProperties)> {
+    let missing = match find_object(tree, key, version).await {
+        Err(error) if *error.code() == S3ErrorCode::NoSuchVersion => error,
+        found => return found,
+    };
+    let id = version.map(parse_version).transpose()?;
+    let id = id.filter(|_| tree.versioning() != Versioning::Off);
+    let (Some(VersionId::Content(content)), Ok(key)) = (id, ObjectKey::new(key)) else {
+        return Err(missing);
+    };
+    let mut object = match tree.find_version(&key, content).await {
+        Err(ObjectError::NotFound { .. }) => return Err(missing),
+        found => found.map_err(s3_error)?,
     };
     let properties = tree.describe(&mut object).await.map_err(s3_error)?;
     Ok((object, properties))

@@ -3,10 +3,11 @@
 import os
 import subprocess
 import time
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from conftest import refused
+from conftest import MIB, refused
 
 
 def test_any_delimiter_rolls_keys_up_on_pages_of_any_size(bucket):
@@ -62,3 +63,19 @@ def test_a_directory_with_a_policy_outlives_its_last_key(bucket):
     time.sleep(1.5)  # the server remembers policies for a second
     bucket.delete_object(Key="team/key")
     assert bucket.keys(Delimiter="/") == [] and os.listdir(bucket.path) == ["team"]
+
+
+@pytest.mark.parametrize("size", [10, 6 * MIB])
+def test_a_slow_upload_survives_the_removal_of_its_directory(s3, bucket, size):
+    bucket.put("dir/last")
+    content = os.urandom(size)
+
+    def body():
+        yield content[: size // 2]
+        time.sleep(0.3)
+        bucket.delete_object(Key="dir/last")
+        yield content[size // 2 :]
+
+    url = s3.generate_presigned_url("put_object", {"Bucket": bucket.name, "Key": "dir/slow"})
+    urllib.request.urlopen(urllib.request.Request(url, body(), {"Content-Length": str(size)}, method="PUT"))
+    assert bucket.get("dir/slow") == content

@@ -22,7 +22,7 @@ def test_the_sdk_for_java_accepts_the_etag(bucket):
 
 
 def test_rclone_syncs_by_checksum_and_verifies_uploads_in_parts(bucket, tmp_path):
-    options = ["--config=/dev/null", "--s3-provider=AWS", "--s3-env-auth", f"--s3-endpoint={ENDPOINT}", "--s3-upload-cutoff=5M"]
+    options = ["--config=/dev/null", "--s3-provider=Other", "--s3-use-multipart-etag=true", "--s3-env-auth", f"--s3-endpoint={ENDPOINT}", "--s3-upload-cutoff=5M"]
     (tmp_path / "large").write_bytes(os.urandom(11 * MIB))
     for content in (b"epoch=1", b"epoch=2"):
         (tmp_path / "latest").write_bytes(content)

@@ -8,7 +8,9 @@ import os
 import urllib.parse
 import zlib
 
+import boto3
 import pytest
+from botocore.config import Config
 from conftest import MIB, Bucket, refused
 
 PARTS = [os.urandom(5 * MIB), b"tail"]
@@ -151,12 +153,16 @@ def test_errors_have_the_fields_that_clients_read(bucket):
     assert status == 403 and f"<RequestId>{headers['x-amz-request-id']}</RequestId>".encode() in document
 
 
-def test_a_damaged_list_of_deletions_is_refused(s3, bucket):
+def test_a_damaged_list_of_deletions_is_refused(bucket):
+    def damage(request, **_):
+        request.data = request.data.replace(b"<Key>b<", b"<Key>a<")
+
     bucket.put("a")
-    url = s3.generate_presigned_url("delete_objects", {"Bucket": bucket.name, "Delete": {"Objects": [{"Key": "a"}]}})
-    document = b"<Delete><Object><Key>a</Key></Object></Delete>"
-    status, _, answer = send("POST", url, document, Content_MD5=encoded(hashlib.md5(b"").digest()))
-    assert status == 400 and b"BadDigest" in answer and bucket.keys() == ["a"]
+    damaging = boto3.client("s3", config=Config(retries={"max_attempts": 0}))
+    damaging.meta.events.register("before-sign.s3", damage)
+    with refused("BadDigest"):
+        damaging.delete_objects(Bucket=bucket.name, Delete={"Objects": [{"Key": "b"}]})
+    assert bucket.keys() == ["a"]
 
 
 def test_a_public_bucket_serves_pages_of_the_origins_that_it_names(s3):

@@ -112,3 +112,19 @@ def test_completions_of_one_upload_at_the_same_time_make_one_version(bucket):
     with ThreadPoolExecutor(4) as pool:
         ids = set(pool.map(lambda _: bucket.complete_multipart_upload(**upload)["VersionId"], range(4)))
     assert versions(bucket) == [list(ids), []]
+
+
+def test_a_version_can_be_read_by_its_id_after_a_mount_has_overwritten_it(bucket):
+    bucket.set_versioning("Enabled")
+    stored = bucket.put("a", b"1")
+    (bucket.path / "a").write_bytes(b"2")
+    assert bucket.get("a", VersionId=stored["VersionId"], IfMatch=stored["ETag"]) == b"1"
+
+
+def test_the_id_of_a_content_that_a_mount_has_replaced_reads_it_and_deletes_nothing(bucket):
+    bucket.set_versioning("Enabled")
+    first = bucket.put("a", b"1")["VersionId"]
+    (bucket.path / "a").write_bytes(b"2")
+    with refused("InvalidRequest"):
+        bucket.delete_object(Key="a", VersionId=first)
+    assert bucket.get("a", VersionId=first) == b"1"
