@@ -3,14 +3,17 @@
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 REST_STAGES := deps-test-all test-programs \
-	+kmod-guest +python-install +s3-tools +fuzz-programs +checked-programs cluster-test wait \
-	+rocksdb-test +sim-test +sim-bugs kmod-test python-test s3-test wait raft-crash fuzz
+	+kmod-guest +python-install +s3-tools +checked-programs cluster-test wait \
+	+sim-test +sim-bugs kmod-test python-test s3-test wait raft-crash
+# CI has 90 minutes on two cores. It leaves out these stages, and the slow parts of the kernel client's test.
+SLOW_STAGES := +rocksdb-test fuzz
+CI_KMOD_PARTS := reading names files hosts
 
 test: #! checks format, lints, unit tests, and each promise on real processes
 	@scripts/stages.sh 'make test' $(TEST_STAGES)
 
 test-all: #! also long cluster tests, planted bugs, fuzzing, the kernel client, Python and S3 clients
-	@scripts/stages.sh 'make test-all' $(TEST_STAGES) wait $(REST_STAGES)
+	@scripts/stages.sh 'make test-all' $(TEST_STAGES) wait $(REST_STAGES) $(SLOW_STAGES)
 
 # Reports that a stage cannot run here, and why. The summary of the stages repeats it.
 skip = echo 'skipped: $@ $(1)' | tee -a $${STAGE_NOTES:-/dev/null}
@@ -46,11 +49,11 @@ promise-test: test-programs ## runs the cluster tests that docs/use/semantics.md
 
 ## Further parts of `make test-all`
 
-test-rest: ## runs what `make test-all` adds to `make test`
-	@scripts/stages.sh 'the rest of make test-all' $(REST_STAGES)
+test-rest: ## runs what CI adds to `make test`
+	@PARTS='$(CI_KMOD_PARTS)' scripts/stages.sh 'make test-rest' $(REST_STAGES)
 
 deps-test-all: deps-test ## installs what `make test-all` needs
-	@scripts/deps.sh cluster-test fuzz python $(if $(CAN_TEST_S3),s3) $(if $(HAS_GUEST),kmod)
+	@scripts/deps.sh cluster-test python $(if $(CAN_TEST_S3),s3) $(if $(HAS_GUEST),kmod)
 
 cluster-test: test-programs ## runs all other cluster tests
 	@scripts/deps.sh cluster-test

@@ -14,6 +14,8 @@ use crate::roster::{self, MemberRole, ProcessRoster};
 use crate::running_cluster::RunningCluster;
 use crate::{lock, manifest, process, ready};
 
+/// How long a command waits for the registry, whose leader may be the process that is gone.
+const ELECTION: Duration = Duration::from_secs(30);
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -73,7 +75,7 @@ pub async fn remove(layout: &ClusterLayout, name: &str) -> Result<()> {
     let current = running(layout)?;
     roster::role_of(name)?;
     let node = roster::node(name).context("its kind is known")?;
-    let client = ready::connect(layout, current.registry.clone()).await?;
+    let client = ready::connect_within(layout, current.registry.clone(), ELECTION).await?;
     if acting(&client, node).is_some() {
         bail!(
             "{name} still belongs to the cluster: 'eggsrun --dir DIR replace {name}' replaces it"
@@ -102,7 +104,7 @@ pub async fn replace(layout: &ClusterLayout, name: &str) -> Result<()> {
     let current = running(layout)?;
     let role = roster::role_of(name)?;
     let place = roster::node(name).context("its kind is known")?;
-    let client = ready::connect(layout, current.registry.clone()).await?;
+    let client = ready::connect_within(layout, current.registry.clone(), ELECTION).await?;
     let old = acting(&client, place).unwrap_or(place).to_string();
     let new = match role {
         // All processes find the registry by its addresses, so the new process takes them over.

@@ -49,7 +49,7 @@ async fn create(client: &Client, dir: InodeId, text: &str) -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_has_a_lease_sees_every_change_of_others() -> Result<()> {
     let cluster =
-        tokio::task::spawn_blocking(|| TestCluster::start(ClusterOptions::one_replica())).await??;
+        tokio::task::spawn_blocking(|| TestCluster::start(ClusterOptions::default())).await??;
     let (one, other) = (cluster.client().await?, cluster.client().await?);
     let shared = name("shared")?;
     let dir = one.make_directory(InodeId::ROOT, &shared, ATTRIBUTES);

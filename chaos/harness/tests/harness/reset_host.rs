@@ -96,7 +96,8 @@ fn an_operator_keeps_the_running_history_of_a_fork() -> Result<()> {
                 cluster.type_command(&command, 0)?;
             }
         }
-        cluster.wait_healthy()?;
+        // The process rejoins 256 groups, which takes minutes on a loaded machine.
+        eventually(BOUND * 3, || cluster.run("eggscli status")?.ok())?;
         cluster.run("eggscli cat /later")?.ok().map(drop)
     })
 }

@@ -211,15 +211,15 @@ pub async fn a_writer_outlives_its_directory(client: &Client) {
     assert!(second.bytes().await.unwrap() == content);
 }
 
-/// What is being written on the shard of a directory, by its note.
-async fn being_written(client: &Client, dir: InodeId) -> Vec<String> {
+/// Returns true if a file of at least 10 MiB is being written on the shard of a directory.
+async fn has_large_transient(client: &Client, dir: InodeId) -> bool {
     let query = ShardQuery::VisitTransients {
         after: None,
         limit: 1000,
     };
     match client.shard_query(dir.shard(), query).await.unwrap() {
         ShardReply::Transients { transients, .. } => {
-            transients.into_iter().map(|file| file.note).collect()
+            transients.iter().any(|file| file.size >= 10 << 20)
         }
         other => panic!("{other:?}"),
     }
@@ -234,8 +234,9 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
     let mut writer = tree.begin(&key, &none).await.unwrap();
     writer.write(&vec![1; 30 << 20]).await.unwrap();
     let wait_until = async |expected| {
-        let note = "object".to_owned();
-        while being_written(client, tree.root()).await.contains(&note) != expected {
+        let began = std::time::Instant::now();
+        while has_large_transient(client, tree.root()).await != expected {
+            assert!(began.elapsed().as_secs() < 120, "never {expected}");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };

@@ -6,8 +6,8 @@
 //! - `request_payer`: the client agrees to pay, and the server charges nothing.
 //! - `bypass_governance_retention`: no object has a retention.
 //! - `content_length`: hyper and s3s end the body there.
-//! - `content_md5` and the checksums of a body: `checked_body` reads them from the headers, together
-//!   with those that follow the body.
+//! - `content_md5` and the checksums of a body: `checked_body` reads them from the headers,
+//!   together with those that follow the body.
 
 mod access_lists;
 mod bucket_settings;

@@ -290,7 +290,8 @@ def broken():
     status, answer = send(signed("put_object", key), b"damaged", wrong)
     assert status == 400 and b"BadDigest" in answer, answer
     wrong = {"x-amz-checksum-crc32": "AAAAAA=="}
-    assert send(signed("put_object", key), b"damaged", wrong)[0] == 400
+    assert send(signed("put_object", key), b"damaged", wrong)[0] == 403  # the URL does not name it
+    refused("BadDigest", s3.put_object, **key, Body=b"damaged", ChecksumCRC32="AAAAAA==")
     refused("NoSuchKey", s3.get_object, **key)
 
 
