@@ -163,7 +163,10 @@ impl ObjectTree {
             && !self.is_unwanted(removed.inode).await?
         {
             let restored = self.client.undelete(parent, &removed, name, Replace::Never);
-            return restored.await.map(|()| false);
+            if let Err(error) = restored.await {
+                tracing::warn!(%parent, %name, %error, "a directory in use was removed: undelete it");
+            }
+            return Ok(false);
         }
         Ok(true)
     }

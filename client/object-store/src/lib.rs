@@ -62,7 +62,7 @@ pub use key_walk::{KeyEntry, KeyListing, KeyWalk, common_prefix};
 pub use object_error::ObjectError;
 pub use object_tree::{ObjectOwner, ObjectTree};
 pub use object_version::ObjectVersion;
-pub use object_writer::{DIRECTORY_CONTENT_BYTES_MAX, ObjectWriter, PutCondition};
+pub use object_writer::{ObjectWriter, PutCondition};
 pub use properties::{ObjectProperties, ObjectTags};
 pub use record::{
     ChecksumKind, ChecksumMethod, ObjectChecksum, ObjectDigest, ObjectRecord, PartSummary,

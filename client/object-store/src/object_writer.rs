@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// Most bytes of an object whose key ends with `/`.
-pub const DIRECTORY_CONTENT_BYTES_MAX: usize = 4096;
+const DIRECTORY_CONTENT_BYTES_MAX: usize = 4096;
 /// Bytes that move to another shard at a time.
 const MOVED_BYTES: usize = 8 << 20;
 
