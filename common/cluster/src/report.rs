@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::ClusterClient;
 
 /// Time between checks for changes.
-const PERIOD: Duration = Duration::from_millis(500);
+const PERIOD: Duration = Duration::from_secs(1);
 /// Time between reports without changes.
 const AGAIN: Duration = Duration::from_secs(5);
 /// Timeout of a report.

@@ -157,6 +157,11 @@ impl LeaderWatch {
         leadership(&self.metrics.borrow_watched())
     }
 
+    /// The leadership from which the next one that [`Self::changed`] returns will differ.
+    pub(crate) const fn last(&self) -> Leadership {
+        self.current
+    }
+
     /// Waits for a leadership that differs from the last one returned. `None` if the group has
     /// stopped.
     pub async fn changed(&mut self) -> Option<Leadership> {
@@ -232,6 +237,7 @@ impl Group {
         deadline: std::time::Instant,
         most: Duration,
     ) -> Result<Option<LeaderLease>, ReadError> {
+        self.replica.quiesce_state.touch(); // only heartbeats keep the lease long
         self.ready_to_read(deadline).await?;
         let (replica, lease_reader) = (&self.replica, &self.replica.lease_reader);
         let lease = replica.timing.read_lease();
@@ -268,17 +274,23 @@ impl Group {
             return Err(ReadError::NotLeader { leader: None });
         }
         let deadline = Instant::from_std(deadline);
-        self.replica.quiesce_state.touch(); // without a lease, a quorum confirms below
+        let quiesce_state = &self.replica.quiesce_state;
         let unasked = planted(Bug::LeaseIgnored) && self.is_leader();
         if unasked || self.replica.lease_reader.has_lease() {
+            quiesce_state.note_leased_read();
             return Ok(());
         }
+        quiesce_state.note_unleased_read();
         let confirming = async {
             loop {
                 let checked = tokio::time::timeout_at(deadline, self.ask_quorum(deadline)).await;
                 match checked.unwrap_or(Err(ReadError::Deadline))? {
                     Some(_) => return Ok(()),
-                    None => tokio::time::sleep(RETRY_DELAY).await, // no quorum
+                    None => {
+                        // Without a quorum the group must wake, so that its leader can be replaced.
+                        quiesce_state.touch();
+                        tokio::time::sleep(RETRY_DELAY).await;
+                    }
                 }
             }
         };
@@ -334,7 +346,9 @@ impl Group {
 
     /// True if this replica believes that it leads. A deposed leader may not know it yet.
     pub fn is_leader(&self) -> bool {
-        self.leader() == Some(self.replica.node)
+        let metrics = self.replica.raft.server_metrics();
+        let leader = metrics.borrow_watched().current_leader;
+        leader == Some(self.replica.node.get()) && !self.replica.log.is_forked()
     }
 
     /// A value that changes whenever the state may have changed without a command of this leader:

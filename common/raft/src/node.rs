@@ -7,6 +7,7 @@ pub mod lost_store;
 pub(crate) mod maintenance;
 pub(crate) mod reclaim;
 pub(crate) mod refound;
+pub(crate) mod scan_pace;
 pub(crate) mod scrub;
 pub(crate) mod space;
 pub(crate) mod start;

@@ -10,7 +10,7 @@ use eggs_raft::{Group, Node};
 use crate::metrics::NodeMetrics;
 
 /// The time between two updates, while a group has no leader and otherwise.
-const PERIOD_UNTIL_READY: Duration = Duration::from_millis(100);
+const PERIOD_UNTIL_READY: Duration = Duration::from_millis(500);
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// Updates the gauges and the readiness.
@@ -34,8 +34,8 @@ impl GroupGauges {
     /// Returns the number of groups without a leader.
     fn once(&self) -> usize {
         let led = self.node.groups().filter(Group::is_leader).count();
-        let members = self.node.groups().filter(Group::is_member);
-        let leaderless = members.filter(|g| g.leader().is_none()).count();
+        let leaderless = self.node.groups().filter(|group| group.leader().is_none());
+        let leaderless = leaderless.filter(Group::is_member).count();
         let gauge = |n: usize| i64::try_from(n).unwrap_or(i64::MAX);
         self.metrics.led.set(gauge(led));
         self.metrics.leaderless.set(gauge(leaderless));

@@ -25,6 +25,8 @@ use crate::output::{OutputFormat, VerbOutput};
 pub(super) const MOVED_AT_ONCE: usize = 8;
 /// Longest transfer of leadership.
 const TRANSFER: Duration = Duration::from_secs(10);
+/// Time after which a transfer without effect is requested again.
+const TRANSFER_AGAIN: Duration = Duration::from_secs(2);
 /// Longest wait until the registry knows the new members.
 const RETIRE: Duration = Duration::from_secs(30);
 /// Time between two checks.
@@ -46,7 +48,8 @@ pub(crate) async fn transfer(
                 let took = asked.map_or(Duration::ZERO, |at: Instant| at.elapsed());
                 return handed_over(context, group, (to, took));
             }
-            Some((leader, _)) if asked.is_none() => {
+            // A successor that misses its moment leaves the group to an ordinary election.
+            Some((leader, _)) if asked.is_none_or(|at: Instant| at.elapsed() > TRANSFER_AGAIN) => {
                 let request = MetaRequest::Transfer { group, to };
                 let at = Instant::now();
                 match client.meta(leader, &request).await {

@@ -19,6 +19,7 @@ use crate::group::members::MemberChange;
 use crate::node::NodeInner;
 use crate::node::catch_up::{self, LogBudget};
 use crate::node::reclaim;
+use crate::node::scan_pace::pause_after;
 use crate::storage::state::CompactionPolicy;
 
 const ROUND: Duration = Duration::from_secs(1);
@@ -38,10 +39,9 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
     let mut up_to_date_since = BTreeMap::new();
     let mut left = reclaim::LeftReplicas::default();
     let mut compaction = CompactionPolicy::default();
-    let mut ticks = tokio::time::interval(ROUND);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut due = Instant::now();
     loop {
-        ticks.tick().await;
+        tokio::time::sleep_until(due).await;
         let Some(node) = node.upgrade() else {
             return;
         };
@@ -73,6 +73,7 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
             compaction.adjust(&node.state);
         }
         hand_back(&misplaced, &mut up_to_date_since).await;
+        due = Instant::now() + pause_after(due, ROUND);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Switches each replica's election timer on or off, as its [`ElectionPolicy`] and the
 //! [`CampaignWindow`] say. Wakes quiesced groups when a member returns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 use std::time::Duration;
 
@@ -16,9 +16,13 @@ use super::quiesce_state::WakeResult;
 use crate::Timing;
 use crate::group::Group;
 use crate::node::NodeInner;
+use crate::node::scan_pace::pause_after;
 
 /// Interval of the checks, unless a peer's status changes.
 const ROUND: Duration = Duration::from_millis(100);
+/// Interval of the checks while all groups have leaders and no peer's status changes. A check
+/// reads the state of every group, so it is most of what an idle process does.
+const ROUND_WITH_LEADERS: Duration = Duration::from_millis(500);
 /// Interval while this replica campaigns as the successor.
 const ROUND_AS_SUCCESSOR: Duration = Duration::from_millis(25);
 /// Delay before the next campaign. Other followers' leases may end a little later.
@@ -28,12 +32,14 @@ const CAMPAIGN_AGAIN: Duration = Duration::from_millis(75);
 pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
     let mut known = BTreeMap::new();
     let mut window = CampaignWindow::new(timing.campaign_turn());
+    let mut timers = ElectionTimers::default();
+    let mut due = Instant::now();
     loop {
         let Some(node) = node.upgrade() else {
             return;
         };
         let changes = changes(&node, &mut known);
-        for group in &node.groups {
+        for group in node.groups.iter().filter(|_| changes.returned) {
             if !changes.restarted.is_empty()
                 && group
                     .leader()
@@ -41,16 +47,35 @@ pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
             {
                 group.replica.quiesce_state.forget_leader();
             }
-            if changes.returned && group.is_leader() {
+            if group.is_leader() {
                 wake(group).await;
             }
         }
-        let round = adjust_timers(&node, &mut window).await;
+        if changes.returned || changes.left || Instant::now() >= due {
+            let round = adjust_timers(&node, &mut window, &mut timers).await;
+            due = Instant::now() + pause_after(due, round);
+        }
         let monitor = std::sync::Arc::clone(&node.monitor);
         drop(node);
         tokio::select! {
-            () = tokio::time::sleep(round) => {}
+            () = tokio::time::sleep_until(due) => {}
             () = monitor.news.notified() => {}
+        }
+    }
+}
+
+/// The groups whose timers are off. A new replica's timer runs.
+#[derive(Default)]
+struct ElectionTimers(BTreeSet<GroupId>);
+
+impl ElectionTimers {
+    fn switch(&mut self, group: &Group, runs: bool) {
+        let has_changed = match runs {
+            true => self.0.remove(&group.id()),
+            false => self.0.insert(group.id()),
+        };
+        if has_changed {
+            group.replica.raft.runtime_config().tick(runs);
         }
     }
 }
@@ -58,6 +83,8 @@ pub(crate) async fn run(node: Weak<NodeInner>, timing: Timing) {
 struct PeerChanges {
     /// At least one peer was not alive before and is alive now.
     returned: bool,
+    /// At least one peer was alive before and is not alive now.
+    left: bool,
     /// Peers that have restarted.
     restarted: Vec<NodeId>,
 }
@@ -68,6 +95,7 @@ fn changes(
 ) -> PeerChanges {
     let mut changes = PeerChanges {
         returned: false,
+        left: false,
         restarted: Vec::new(),
     };
     let detector = node.monitor.detector();
@@ -87,6 +115,7 @@ fn changes(
             changes.returned |= restarted || !before.is_alive();
             now = Some(incarnation);
         } else if before.is_alive() {
+            changes.left = true;
             tracing::info!(%peer, "a peer process does not respond");
         }
         known.insert(peer, (now, status));
@@ -104,11 +133,16 @@ async fn wake(group: &Group) {
 
 /// Lets the groups campaign that lack a leader and have a turn. Returns the time until the next
 /// check.
-async fn adjust_timers(node: &NodeInner, window: &mut CampaignWindow) -> Duration {
-    let mut candidates = Vec::new();
+async fn adjust_timers(
+    node: &NodeInner,
+    window: &mut CampaignWindow,
+    timers: &mut ElectionTimers,
+) -> Duration {
+    let (mut candidates, mut lacks_leader) = (Vec::new(), false);
     for group in &node.groups {
         let replica = &group.replica;
         let policy = node.monitor.election_policy(replica.view());
+        lacks_leader |= policy != ElectionPolicy::Stay;
         let prospect = match policy {
             ElectionPolicy::Campaign | ElectionPolicy::RunTimer if replica.may_campaign() => {
                 node.monitor.campaign_prospect(replica.view())
@@ -119,7 +153,7 @@ async fn adjust_timers(node: &NodeInner, window: &mut CampaignWindow) -> Duratio
             | ElectionPolicy::Defer => CampaignProspect::Hopeless,
         };
         match prospect {
-            CampaignProspect::Hopeless => replica.raft.runtime_config().tick(false),
+            CampaignProspect::Hopeless => timers.switch(group, false),
             CampaignProspect::Preferred | CampaignProspect::Eligible => {
                 candidates.push((prospect, group, policy));
             }
@@ -139,10 +173,14 @@ async fn adjust_timers(node: &NodeInner, window: &mut CampaignWindow) -> Duratio
     }
 
     let lease = Duration::from_millis(node.monitor.timing.election_ms_max);
-    let mut round = ROUND;
+    let mut round = if lacks_leader {
+        ROUND
+    } else {
+        ROUND_WITH_LEADERS
+    };
     for (_, group, policy) in candidates {
         let (replica, has_turn) = (&group.replica, window.has_turn(group.id()));
-        replica.raft.runtime_config().tick(has_turn);
+        timers.switch(group, has_turn);
         if has_turn && policy == ElectionPolicy::Campaign {
             round = ROUND_AS_SUCCESSOR;
             // A new campaign discards the answers to the last one. So it waits until they are due.

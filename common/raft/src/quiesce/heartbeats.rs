@@ -3,9 +3,11 @@
 //! All groups send at the same moment, so that the heartbeats to one peer share a frame. With
 //! openraft's own timers, hundreds of groups would send hundreds of frames.
 
+use std::collections::BTreeSet;
 use std::sync::Weak;
 use std::time::Duration;
 
+use futures::{Stream, StreamExt as _, stream};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 
@@ -17,14 +19,28 @@ use crate::node::NodeInner;
 pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
     let mut heartbeats = tokio::time::interval(period);
     heartbeats.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let Some(mut changes) = node.upgrade().map(|node| leader_changes(&node)) else {
+        return;
+    };
+    // Positions of the groups that this node leads. Asking all groups in each period costs more.
+    let mut led = BTreeSet::new();
     loop {
-        heartbeats.tick().await;
+        tokio::select! {
+            _ = heartbeats.tick() => {}
+            Some((at, leads)) = changes.next() => {
+                if leads { led.insert(at) } else { led.remove(&at) };
+                continue;
+            }
+        }
         let Some(node) = node.upgrade() else {
             return;
         };
-        for group in node.groups.iter().filter(|group| group.is_leader()) {
+        for group in led.iter().map(|at| &node.groups[*at]) {
             if group.replica.quiesce_state.is_quiesced() && !agree::has_new_entries(group) {
                 continue;
+            }
+            if !group.is_leader() {
+                continue; // it has forked, or has just been deposed
             }
             // The read lease is four periods long. This renews it after two and a half periods at
             // the latest.
@@ -35,6 +51,22 @@ pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
             agree::quiesce_if_idle(&node, group);
         }
     }
+}
+
+/// Yields the position of each group and whether this node leads it, now and after each change.
+fn leader_changes(node: &NodeInner) -> impl Stream<Item = (usize, bool)> + Unpin + use<> {
+    let own = Some(node.node);
+    stream::select_all(node.groups.iter().enumerate().map(|(at, group)| {
+        let watch = group.changed();
+        let first = stream::iter([watch.last()]);
+        let later = stream::unfold(watch, |mut watch| async {
+            Some((watch.changed().await?, watch))
+        });
+        first
+            .chain(later)
+            .map(move |now| (at, now.leader == own))
+            .boxed()
+    }))
 }
 
 /// True if a quorum has acknowledged a message that was sent within this time. A heartbeat is

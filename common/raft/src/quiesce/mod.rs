@@ -4,8 +4,9 @@
 //! Most groups are idle most of the time. When a group is idle and every member has all entries,
 //! the leader asks the members to quiesce. If all agree, it stops its heartbeats. Its followers
 //! stop their election timers while the leader's *process* answers probes and confirms that it
-//! leads. A probe needs an answer, so it tests both directions. Any new work wakes the group, which
-//! costs one round trip to a quorum. CockroachDB [quiesces
+//! leads. A probe needs an answer, so it tests both directions. A change wakes the group, which
+//! costs one round trip to a quorum. A lone read costs the same, and leaves the group quiesced.
+//! CockroachDB [quiesces
 //! ranges](https://github.com/cockroachdb/cockroach/blob/master/docs/RFCS/20160824_quiesce_ranges.md)
 //! in a similar way.
 //!

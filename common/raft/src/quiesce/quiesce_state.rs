@@ -6,7 +6,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::agree::IDLE;
 use crate::storage::kv::{Bug, planted};
+
+/// The usual upper limit for the time that a quorum needs to confirm a leader.
+const CONFIRMATION: Duration = Duration::from_millis(100);
 
 /// Result of [`QuiesceState::touch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +42,8 @@ pub(crate) struct QuiesceState {
     active_ms: AtomicU64,
     /// As leader: time when the group last woke, in milliseconds since `begin`.
     woken_ms: AtomicU64,
+    /// As leader: time of the last read without a lease, in milliseconds since `begin`.
+    unleased_ms: AtomicU64,
     /// As leader: one more than the term in which it transferred its leadership; 0 if never.
     handed_over: AtomicU64,
     /// True while the members are asked to quiesce.
@@ -54,6 +60,7 @@ impl QuiesceState {
             quiesced_after: AtomicU64::new(0),
             active_ms: AtomicU64::new(0),
             woken_ms: AtomicU64::new(0),
+            unleased_ms: AtomicU64::new(0),
             handed_over: AtomicU64::new(0),
             asking: AtomicBool::new(false),
             campaigns: AtomicBool::new(false),
@@ -75,6 +82,26 @@ impl QuiesceState {
             WakeResult::Woken
         } else {
             WakeResult::Awake
+        }
+    }
+
+    /// Records a read that needs the confirmation of a quorum. A lone one leaves the group
+    /// quiesced, because staying awake would cost ten times as many messages.
+    pub(crate) fn note_unleased_read(&self) {
+        let (now, idle) = (self.now_ms(), IDLE.as_millis());
+        let last = self.unleased_ms.swap(now, Ordering::Relaxed);
+        // The reads that wait for the same confirmation count as one.
+        let is_repeated =
+            (CONFIRMATION.as_millis()..idle).contains(&u128::from(now.saturating_sub(last)));
+        if is_repeated || !self.is_quiesced() {
+            self.touch();
+        }
+    }
+
+    /// Records a read under a valid lease. It keeps the group awake, but does not wake it.
+    pub(crate) fn note_leased_read(&self) {
+        if !self.is_quiesced() {
+            self.touch();
         }
     }
 
@@ -214,6 +241,25 @@ mod tests {
         assert_eq!(quiesce_state.touch(), WakeResult::Woken);
         assert_eq!(quiesce_state.touch(), WakeResult::Awake);
         assert!(!quiesce_state.is_quiesced());
+    }
+
+    #[test]
+    fn only_repeated_reads_wake_a_group() {
+        let mut quiesce_state = QuiesceState::new();
+        for _ in 0..3 {
+            quiesce_state.begin -= 2 * IDLE;
+            quiesce_state.quiesce(8, IDLE);
+            quiesce_state.note_unleased_read();
+            quiesce_state.note_unleased_read();
+            quiesce_state.note_leased_read();
+            assert!(quiesce_state.is_quiesced());
+        }
+        quiesce_state.begin -= IDLE / 2;
+        quiesce_state.note_unleased_read();
+        assert!(!quiesce_state.is_quiesced());
+        quiesce_state.begin -= IDLE;
+        quiesce_state.note_leased_read();
+        assert!(quiesce_state.idle() < IDLE);
     }
 
     #[test]

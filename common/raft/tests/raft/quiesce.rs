@@ -88,14 +88,18 @@ async fn a_resting_group_is_silent_and_keeps_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whatever_is_asked_wakes_it() {
+async fn changes_and_repeated_reads_wake_it() {
     let cluster = resting().await;
     let before = terms(&cluster);
     for group in 0..GROUPS {
         let leader = cluster.group(cluster.leader(group).await, group);
         assert!(leader.is_quiesced());
         if group % 2 == 0 {
-            assert_eq!(leader.read(read_a, within(3_000)).await, Ok(1));
+            eventually("the reads wake it", async || {
+                assert_eq!(leader.read(read_a, within(3_000)).await, Ok(1));
+                (!leader.is_quiesced()).then_some(())
+            })
+            .await;
         } else {
             let reply = leader.propose(command("a", None), within(3_000)).await;
             assert_eq!(reply.map(|reply| sum(&reply)), Ok(2));

@@ -1,7 +1,6 @@
 //! Monitors the own disk and the peers' space levels, and transfers leadership away from a full
 //! disk.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -96,8 +95,7 @@ fn note(node: &NodeInner, disk: &DiskSpace, thresholds: &SpaceThresholds, decide
 
 /// Asks all peers that share a group with this process. Does not wait for their answers.
 fn ask_peers(node: &Arc<NodeInner>, transport: &Arc<dyn Transport>) {
-    let voters = node.groups.iter().flat_map(|group| group.members().voters);
-    let peers: BTreeSet<NodeId> = voters.filter(|voter| *voter != node.node).collect();
+    let peers: Vec<NodeId> = node.monitor.detector().watched().collect();
     for peer in peers {
         // The task must not hold the node, which may be dropped in the meantime.
         let (space, transport) = (Arc::clone(&node.space), Arc::clone(transport));
