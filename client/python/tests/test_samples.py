@@ -153,3 +153,17 @@ def test_a_stateful_loader_resumes_at_any_batch(fs: eggsfs.FileSystem, ranges: l
     expected = flat(running) + flat(loader) + flat(loader)
     found = flat(resumed) + flat(resumed) + flat(resumed)
     assert found[: len(expected)] == expected
+
+
+def test_a_loop_that_takes_exactly_one_epoch_gets_the_next_one(fs: eggsfs.FileSystem, ranges: list) -> None:
+    samples, whole = SampleStream(fs, ranges), SampleStream(fs, ranges)
+    for _ in range(3):
+        assert list(itertools.islice(samples, len(ALL))) == list(whole)
+
+
+def test_set_epoch_keeps_a_restored_position(fs: eggsfs.FileSystem, ranges: list) -> None:
+    samples, resumed = SampleStream(fs, ranges), SampleStream(fs, ranges)
+    list(itertools.islice(samples, 5))
+    resumed.load_state_dict(samples.state_dict())
+    resumed.set_epoch(0)
+    assert list(resumed) == list(samples)

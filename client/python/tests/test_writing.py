@@ -152,3 +152,31 @@ def test_append_mode_counts_the_old_bytes(fs: eggsfs.FileSystem, home: str) -> N
         with pytest.raises(io.UnsupportedOperation):
             file.truncate(0)
     assert fs.open(f"{home}/file", "rb").read()[6:] == b"bc"
+
+
+def test_an_append_in_a_transaction_follows_its_earlier_writes(spec: Any, home: str) -> None:
+    path = f"{home}/table"
+    spec.pipe(path, b"the old table")
+    with spec.transaction:
+        spec.pipe(path, b"head")
+        with spec.open(path, "ab") as file:
+            file.write(b"rows")
+    assert spec.cat(path) == b"headrows"
+
+
+def test_a_long_append_waits_for_the_end_of_its_transaction(spec: Any, home: str) -> None:
+    path = f"{home}/table"
+    spec.pipe(path, b"old")
+    with pytest.raises(RuntimeError), spec.transaction, spec.open(path, "ab") as file:
+        file.write(bytes(17 << 20))
+        file.write(b"more")
+        raise RuntimeError
+    assert spec.size(path) == 3
+
+
+def test_compressed_text_has_its_byte_order_mark(spec: Any, home: str) -> None:
+    options = {"compression": "gzip", "encoding": "utf-16"}
+    with spec.open(f"{home}/text", "wt", **options) as file:
+        file.write("text")
+    with spec.open(f"{home}/text", "rt", **options) as file:
+        assert file.read() == "text"

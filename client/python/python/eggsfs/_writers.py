@@ -102,6 +102,8 @@ class FileWriter(_WriterLayer, io.BufferedIOBase):
         self._position = self._size = self._native.size()
         #: A descriptor, because the garbage collector may close a file object before this one.
         self._spool: int | None = None
+        #: The offset of the first byte that `close` uploads from the spool file.
+        self._spool_start = 0
         self._lock = threading.RLock()
         self._owner = os.getpid()
 
@@ -190,7 +192,7 @@ class FileWriter(_WriterLayer, io.BufferedIOBase):
     def _publish(self) -> None:
         try:
             if self._spool is not None:
-                for offset in range(0, self._size, COPY_BYTES):
+                for offset in range(self._spool_start, self._size, COPY_BYTES):
                     self._native.append(os.pread(self._spool, COPY_BYTES, offset))
             self._native.publish()
         finally:
@@ -209,8 +211,7 @@ class FileWriter(_WriterLayer, io.BufferedIOBase):
         self._native.size()  # raises after a failed write, and in a forked process
         try:
             if self._spool is None:
-                with tempfile.TemporaryFile(prefix="eggsfs-") as file:
-                    self._spool = os.dup(file.fileno())
+                self._spool = make_spool()
                 piece = memoryview(bytearray(min(self._size, COPY_BYTES)))
                 for offset in range(0, self._size, COPY_BYTES):
                     _write_all(self._spool, piece[: self._native.read_into(offset, piece)], offset)
@@ -243,6 +244,10 @@ class CompressedWriter(_WriterLayer, io.BufferedIOBase):
         return self._file.name
 
     def writable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        """Says yes, as `gzip.GzipFile` does. Only then does UTF-16 text get its byte order mark."""
         return True
 
     def tell(self) -> int:
@@ -316,6 +321,12 @@ class TextWriter(_WriterLayer, io.TextIOWrapper):
     def discard(self) -> None:
         """Closes the file without making it visible."""
         self._below.discard()
+
+
+def make_spool() -> int:
+    """Returns the descriptor of a new, unnamed file in TMPDIR."""
+    with tempfile.TemporaryFile(prefix="eggsfs-") as file:
+        return os.dup(file.fileno())
 
 
 def _write_all(descriptor: int, data: memoryview, offset: int) -> None:

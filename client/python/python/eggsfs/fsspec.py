@@ -29,7 +29,7 @@ from fsspec.utils import other_paths, stringify_path
 
 from ._filesystem import DirEntry, FileSystem, parse_mode
 from ._readers import TextReader
-from ._writers import CompressedWriter, FileWriter, GzipStream, TextWriter
+from ._writers import CompressedWriter, FileWriter, GzipStream, TextWriter, make_spool
 
 _KINDS = {stat.S_IFDIR: "directory", stat.S_IFREG: "file"}
 _REGISTRY = re.compile(r"[^/]+:\d+(?=/|$)")
@@ -355,6 +355,13 @@ class _DeferredWriter(_SelfClosingWriter):
     outermost: Any = None
     _is_pending = True
 
+    def __init__(self, fs: FileSystem, name: str, mode: str) -> None:
+        super().__init__(fs, name, mode)
+        if mode == "ab":
+            # The cluster would show a long append in pieces, before the commit.
+            with self._discard_on_error():
+                self._spool, self._spool_start = make_spool(), self._size
+
     def _publish(self) -> None:
         """Leaves that to `commit`."""
 
@@ -362,6 +369,12 @@ class _DeferredWriter(_SelfClosingWriter):
         (self.outermost or self).close()
         if self._is_pending:
             self._is_pending = False
+            if self.mode == "ab":
+                # An earlier file of the transaction may have replaced the one that was opened.
+                with self._discard_on_error():
+                    self._native.size()  # raises after a failed write
+                    self._native.discard()
+                    self._native = self._create()
             super()._publish()
 
     def discard(self) -> None:

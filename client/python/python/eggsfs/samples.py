@@ -72,14 +72,20 @@ class SampleStream(IterableDataset):
         self._arguments = f"{len(ranges)} samples, {seed=}, {block=}, {blocks_mixed=}, {world=}, {drop_last=}"
         self._epoch = 0
         self._delivered = 0
+        #: Whether the position comes from `load_state_dict`, and no iteration has used it yet.
+        self._is_restored = False
         self._shared = SharedEpoch()
         #: In a worker: the iterations so far, and whether the next one has a position of its own.
         self._iterations = 0
         self._is_positioned = False
 
     def set_epoch(self, epoch: int) -> None:
-        """Begins that epoch at the next iteration, also in persistent workers."""
-        self.load_state_dict({"epoch": epoch, "delivered": 0})
+        """Begins that epoch at the next iteration, also in persistent workers.
+
+        A position in that epoch stays if `load_state_dict` has just restored it.
+        """
+        if not (self._is_restored and epoch == self._epoch):
+            self.load_state_dict({"epoch": epoch, "delivered": 0})
 
     def state_dict(self) -> dict[str, Any]:
         """Returns the position: the epoch, and how many of its samples this process has delivered.
@@ -101,6 +107,7 @@ class SampleStream(IterableDataset):
         if state["delivered"] and state.get("order", order) != order:
             raise ValueError(f"cannot resume within an epoch: the state is for {state['order']}, this stream has {order}")
         self._epoch, self._delivered = state["epoch"], state["delivered"]
+        self._is_restored = self._delivered > 0
         if get_worker_info() is None:
             self._shared.reset(self._epoch, is_resumed=self._delivered > 0)
         else:
@@ -109,9 +116,12 @@ class SampleStream(IterableDataset):
     def __iter__(self) -> Iterator[bytes]:
         # This is no generator: each worker has to join the epoch, even if the loader stops early.
         worker = get_worker_info()
+        was_restored, self._is_restored = self._is_restored, False
         if worker is None:
             if (epoch := self._shared.epoch_after_workers()) is not None:
                 self.set_epoch(epoch)
+            elif self._delivered >= self._per_rank > 0 and not was_restored:
+                self.set_epoch(self._epoch + 1)  # the last iteration stopped at the last sample
             return self._deliver_and_advance()
         self._iterations += 1
         if self._is_positioned:
