@@ -173,7 +173,7 @@ fn parse_kind(text: &str) -> Result<InodeKind, &'static str> {
 #[derive(Debug, Subcommand)]
 pub enum SecretVerb {
     /// Make the secret of a new cluster, which all its servers need. Keep a copy: without it the
-    /// disks cannot be read.
+    /// cluster cannot start. It does not encrypt the disks; LUKS does.
     New {
         /// A file that does not exist; for its owner alone.
         file: PathBuf,
