@@ -1,15 +1,24 @@
 //! Access keys and their rights.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use eggs_object_store::{ObjectError, ObjectKey};
+use parking_lot::RwLock;
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::{S3Result, s3_error};
 
-use crate::access_file::{AccessEntry, AccessFile};
-use crate::request_rules::{AccessLevel, access_level, refuse_unknown, refuse_unsigned};
+use crate::access_file::{self, AccessEntry, AccessFile};
+use crate::request_rules::{
+    AccessLevel, access_level, refuse_outdated, refuse_unknown, refuse_unsigned,
+};
+
+/// Time between two reads of the file with the keys.
+const RELOAD: Duration = Duration::from_secs(2);
 
 /// Who may use the server.
 pub struct AccessKeys {
@@ -111,13 +120,54 @@ impl AccessKeys {
     }
 }
 
-/// Both roles of the keys in `s3s`.
-pub struct AccessGate(pub std::sync::Arc<AccessKeys>);
+/// The keys that their file has now. It plays both roles of the keys in `s3s`.
+#[derive(Clone)]
+pub struct AccessGate(Arc<RwLock<Arc<AccessKeys>>>);
+
+impl AccessGate {
+    /// Reads the file with the keys.
+    pub fn open(path: &Path) -> anyhow::Result<Self> {
+        Ok(Self(Arc::new(RwLock::new(read_keys(path)?))))
+    }
+
+    /// The keys at this moment.
+    pub fn keys(&self) -> Arc<AccessKeys> {
+        self.0.read().clone()
+    }
+
+    /// Reads the file again and again. A file with a mistake leaves the keys as they are.
+    pub async fn follow(self, path: PathBuf) {
+        let mut complaint = None;
+        loop {
+            tokio::time::sleep(RELOAD).await;
+            let (gate, path) = (self.clone(), path.clone());
+            let read = tokio::task::spawn_blocking(move || gate.reload(&path)).await;
+            let error = read
+                .ok()
+                .and_then(Result::err)
+                .map(|error| format!("{error:#}"));
+            if error.is_some() && error != complaint {
+                tracing::warn!(error, "the previous access keys stay in use");
+            }
+            complaint = error;
+        }
+    }
+
+    fn reload(&self, path: &Path) -> anyhow::Result<()> {
+        let keys = read_keys(path)?;
+        *self.0.write() = keys;
+        Ok(())
+    }
+}
+
+fn read_keys(path: &Path) -> anyhow::Result<Arc<AccessKeys>> {
+    Ok(Arc::new(AccessKeys::new(access_file::read(path)?)?))
+}
 
 #[async_trait]
 impl S3Auth for AccessGate {
     async fn get_secret_key(&self, id: &str) -> S3Result<SecretKey> {
-        Ok(self.0.get(id)?.secret.clone())
+        Ok(self.keys().get(id)?.secret.clone())
     }
 }
 
@@ -128,7 +178,8 @@ impl S3Access for AccessGate {
         let (operation, query) = (context.s3_op().name(), context.uri().query());
         let bucket = context.s3_path().get_bucket_name();
         let level = access_level(operation, query);
-        self.0.check(id, bucket, level)?;
+        self.keys().check(id, bucket, level)?;
+        refuse_outdated(context.headers(), time::OffsetDateTime::now_utc())?;
         if level == AccessLevel::Write {
             refuse_unsigned(query, context.headers())?;
         }
@@ -165,6 +216,22 @@ mod tests {
         assert_eq!(allowed(Some("x"), "open"), [false, false, false]);
         assert_eq!(allowed(None, "open"), [true, false, false]);
         assert_eq!(allowed(None, "data"), [false, false, false]);
+    }
+
+    #[test]
+    fn a_reload_adds_and_removes_keys_unless_the_file_has_a_mistake() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let store =
+            |id| std::fs::write(&file, format!("[[key]]\nid = {id}\nsecret = 's'")).unwrap();
+        store("'old'");
+        let gate = AccessGate::open(file.path()).unwrap();
+        let known = || ["old", "new"].map(|id| gate.keys().get(id).is_ok());
+        store("without quotes");
+        assert!(gate.reload(file.path()).is_err());
+        assert_eq!(known(), [true, false]);
+        store("'new'");
+        gate.reload(file.path()).unwrap();
+        assert_eq!(known(), [false, true]);
     }
 
     #[test]

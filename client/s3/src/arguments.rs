@@ -40,7 +40,7 @@ pub struct Arguments {
     /// Its private key, as PEM
     #[arg(long, value_name = "FILE", requires = "tls_certificate")]
     pub tls_key: Option<PathBuf>,
-    /// Most connections at the same time; further ones wait
+    /// Most connections at the same time; a further one displaces a silent one
     #[arg(long, default_value_t = 1024, value_parser = clap::value_parser!(u32).range(1..=65_536))]
     pub connections: u32,
     /// Uploads in parts that were not completed are removed after so many days

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use eggs_rpc::HttpsAcceptor;
+use eggs_rpc::{ConnectionOwner, ConnectionPlace, ConnectionTable, HttpsAcceptor};
+use futures::TryFutureExt as _;
+use http_body_util::BodyExt as _;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -28,7 +30,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub struct HttpListener {
     listener: TcpListener,
     address: SocketAddr,
-    places: Arc<Semaphore>,
+    table: ConnectionTable,
 }
 
 impl HttpListener {
@@ -39,7 +41,7 @@ impl HttpListener {
         Ok(Self {
             address: listener.local_addr().context("find the address")?,
             listener,
-            places: Arc::new(Semaphore::new(connections as usize)),
+            table: ConnectionTable::new(connections as usize),
         })
     }
 
@@ -61,22 +63,25 @@ impl HttpListener {
                 accepted = self.accept() => accepted,
                 () = stop.cancelled() => break,
             };
-            let Some((stream, place)) = accepted else {
+            let Some((stream, owner)) = accepted else {
                 sleep(PAUSE).await;
+                continue;
+            };
+            let displaced = CancellationToken::new();
+            let Some(place) = self.table.admit(owner, displaced.clone()) else {
                 continue;
             };
             let (service, watcher, tls) = (service.clone(), graceful.watcher(), tls.clone());
             let connection = async move {
                 match tls {
-                    Some(tls) => serve(tls.accept(stream).await?, service, watcher).await,
-                    None => serve(stream, service, watcher).await,
+                    Some(tls) => serve(tls.accept(stream).await?, place, service, watcher).await,
+                    None => serve(stream, place, service, watcher).await,
                 }
             };
             tokio::spawn(async move {
-                if let Err(error) = connection.await {
+                if let Some(Err(error)) = displaced.run_until_cancelled(connection).await {
                     tracing::debug!(%error, "a connection ended early");
                 }
-                drop(place);
             });
         }
         if timeout(STOP_MAX, graceful.shutdown()).await.is_err() {
@@ -84,12 +89,11 @@ impl HttpListener {
         }
     }
 
-    async fn accept(&self) -> Option<(TcpStream, tokio::sync::OwnedSemaphorePermit)> {
-        let place = self.places.clone().acquire_owned().await.ok()?;
+    async fn accept(&self) -> Option<(TcpStream, ConnectionOwner)> {
         match self.listener.accept().await {
-            Ok((stream, _)) => {
+            Ok((stream, address)) => {
                 stream.set_nodelay(true).ok(); // slower without it, but as right
-                Some((stream, place))
+                Some((stream, ConnectionOwner::host(address.ip())))
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
@@ -101,9 +105,21 @@ impl HttpListener {
 
 async fn serve(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
+    place: ConnectionPlace,
     service: HttpService,
     watcher: Watcher,
 ) -> anyhow::Result<()> {
+    let service = service_fn(move |request| {
+        // The body of the answer keeps the connection busy until it is sent.
+        let busy = place.begin_work();
+        let hold = move |error| {
+            let _busy = &busy;
+            error
+        };
+        service
+            .call(request)
+            .map_ok(|answer| answer.map(|body| s3s::Body::http_body(body.map_err(hold))))
+    });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new())
         .header_read_timeout(HEADERS_MAX);

@@ -34,7 +34,7 @@ use eggs_rpc::HttpsAcceptor;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::S3ServiceBuilder;
 
-use access_keys::{AccessGate, AccessKeys};
+use access_keys::AccessGate;
 use arguments::Arguments;
 use http_service::HttpService;
 use listener::HttpListener;
@@ -83,7 +83,8 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
         let routes = routes(Metrics::new("eggss3"), health.clone());
         tokio::spawn(server.run(routes, stop.clone()));
     }
-    let keys = AccessKeys::new(access_file::read(&arguments.keys)?)?;
+    let gate = AccessGate::open(&arguments.keys)?;
+    tokio::spawn(gate.clone().follow(arguments.keys.clone()));
     let tls = match (&arguments.tls_certificate, &arguments.tls_key) {
         (Some(chain), Some(key)) => Some(Arc::new(
             HttpsAcceptor::load(chain, key).context("TLS needs PEM files without a password")?,
@@ -106,11 +107,10 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
     let days = Duration::from_secs(u64::from(arguments.keep_uploads_days) * 24 * 3600);
     tokio::spawn(expiry::expire_uploads(tree.clone(), days));
 
-    let keys = Arc::new(keys);
-    let objects = ObjectService::new(tree, keys.clone());
+    let objects = ObjectService::new(tree, gate.clone());
     let mut service = S3ServiceBuilder::new(objects.clone());
-    service.set_auth(AccessGate(keys.clone()));
-    service.set_access(AccessGate(keys));
+    service.set_auth(gate.clone());
+    service.set_access(gate);
     let mut config = S3Config::default();
     config.xml_max_body_size = XML_BYTES_MAX;
     // s3s gathers HTML forms in memory before it asks for a signature: the server takes none.

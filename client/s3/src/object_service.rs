@@ -1,7 +1,5 @@
 //! The operations that are served.
 
-use std::sync::Arc;
-
 use async_trait::async_trait;
 use eggs_object_store::{ObjectKey, ObjectTree};
 use hyper::HeaderMap;
@@ -9,7 +7,7 @@ use parking_lot::Mutex;
 use s3s::dto::{self, Owner};
 use s3s::{S3, S3Request, S3Response, S3Result, TrailingHeaders, s3_error as answer};
 
-use crate::access_keys::AccessKeys;
+use crate::access_keys::AccessGate;
 use crate::checked_body::SentDocument;
 use crate::s3_errors::{bucket_error, s3_error};
 
@@ -17,7 +15,7 @@ use crate::s3_errors::{bucket_error, s3_error};
 #[derive(Clone)]
 pub struct ObjectService {
     tree: ObjectTree,
-    keys: Arc<AccessKeys>,
+    gate: AccessGate,
 }
 
 /// One request, without the fields of its operation.
@@ -35,13 +33,13 @@ pub struct S3Call {
 
 impl ObjectService {
     /// Serves a tree to clients with a key.
-    pub const fn new(tree: ObjectTree, keys: Arc<AccessKeys>) -> Self {
-        Self { tree, keys }
+    pub const fn new(tree: ObjectTree, gate: AccessGate) -> Self {
+        Self { tree, gate }
     }
 
     /// A bucket as an access key sees it. There is no way from a key to another tree than its own.
     pub async fn bucket(&self, key_id: Option<&str>, name: &str) -> S3Result<ObjectTree> {
-        let name = match self.keys.root(key_id)? {
+        let name = match self.gate.keys().root(key_id)? {
             None => ObjectKey::new(name),
             Some(root) => ObjectKey::new(&format!("{root}/{name}")),
         };
@@ -69,7 +67,7 @@ impl S3Call {
     /// The directory that has the buckets of the caller.
     pub async fn buckets(&self) -> S3Result<ObjectTree> {
         let tree = &self.service.tree;
-        match self.service.keys.root(self.key_id.as_deref())? {
+        match self.service.gate.keys().root(self.key_id.as_deref())? {
             None => Ok(tree.clone()),
             Some(root) => tree.subtree(root).await.map_err(bucket_error),
         }
@@ -102,7 +100,7 @@ impl S3Call {
 
     /// Returns true if a bucket of the caller can be read without a key.
     pub fn is_public(&self, bucket: &str) -> bool {
-        let keys = &self.service.keys;
+        let keys = self.service.gate.keys();
         keys.root(self.key_id.as_deref())
             .is_ok_and(|root| root.is_none())
             && keys.is_public(bucket)

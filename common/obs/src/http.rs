@@ -11,7 +11,7 @@ use axum::routing::get;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Health, Metrics};
+use crate::{GuardedListener, Health, Metrics};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
@@ -60,7 +60,7 @@ impl HttpServer {
     pub async fn run(self, router: Router, shutdown: CancellationToken) -> anyhow::Result<()> {
         tokio::select! {
             () = shutdown.cancelled() => Ok(()),
-            result = async { axum::serve(self.listener, router).await } => {
+            result = async { axum::serve(GuardedListener::new(self.listener), router).await } => {
                 result.context("serve HTTP")
             }
         }

@@ -8,6 +8,7 @@
 mod command_line;
 mod health;
 pub mod http;
+mod http_listener;
 mod log;
 mod metrics;
 mod process;
@@ -17,6 +18,7 @@ mod traced_format;
 
 pub use command_line::{exit_code, parse_options};
 pub use health::{Health, notify_started};
+pub use http_listener::{GuardedListener, GuardedStream};
 pub use log::{BadLogFormat, LogFormat, init};
 pub use metrics::{
     Counter, CounterBy, Family, FloatGauge, Gauge, GaugeBy, Histogram, HistogramBy, Measure,

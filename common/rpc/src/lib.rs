@@ -54,6 +54,7 @@
 mod answer;
 mod client;
 pub mod clock;
+mod connection_table;
 mod credentials;
 mod encryption;
 mod error;
@@ -78,6 +79,7 @@ mod writer;
 
 pub use answer::{Answer, Bulk, PayloadSource};
 pub use client::Client;
+pub use connection_table::{BusyGuard, ConnectionOwner, ConnectionPlace, ConnectionTable};
 pub use credentials::{Credentials, CredentialsError, read_secret};
 pub use eggs_proto::hello::PeerRole;
 pub use encryption::{BadEncryption, Encryption};

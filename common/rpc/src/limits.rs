@@ -5,15 +5,20 @@ use std::time::Duration;
 /// Limits of a server.
 #[derive(Clone, Debug)]
 pub struct ServerLimits {
-    /// Maximum number of authenticated connections. Default: 16,384.
+    /// Maximum number of authenticated connections of clients. Servers have as many of their own.
+    /// Default: 16,384.
     pub connections: usize,
-    /// Maximum number of concurrent handshakes. Default: 256.
+    /// Maximum number of concurrent handshakes. A further one displaces another, as
+    /// [`crate::ConnectionTable`] decides. Default: 1,024.
     pub handshakes: usize,
     /// Maximum number of requests in flight per connection. Default: 1,024.
     ///
     /// A request counts from before it is read until its reply is written.
     pub in_flight_per_connection: usize,
     /// Maximum size of all requests in memory, in bytes. Default: 512 MiB.
+    ///
+    /// One identity gets a quarter of it, and all identities together half. Servers have a further
+    /// quarter as a reserve. A request that is larger than its limit is received alone.
     pub payload_bytes_in_flight: usize,
     /// Time-out of a handshake, in milliseconds. Default: 5 seconds.
     pub handshake_ms: u64,
@@ -33,7 +38,7 @@ impl Default for ServerLimits {
     fn default() -> Self {
         Self {
             connections: 16_384,
-            handshakes: 256,
+            handshakes: 1024,
             in_flight_per_connection: 1024,
             payload_bytes_in_flight: 512 << 20,
             handshake_ms: 5_000,

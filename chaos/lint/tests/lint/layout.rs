@@ -19,7 +19,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "eggs-cluster",
         &["eggs-proto", "eggs-machine", "eggs-rpc", "eggs-trace"],
     ),
-    ("eggs-obs", &["eggs-proto", "eggs-trace"]),
+    ("eggs-obs", &["eggs-proto", "eggs-rpc", "eggs-trace"]),
     ("eggs-durable", &[]),
     (
         "eggs-raft",

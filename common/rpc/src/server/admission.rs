@@ -23,7 +23,7 @@ impl<H: Handler> ServerState<H> {
 
     /// Gives the buckets of an identity its current limits, and returns them.
     pub(super) fn police(&self, identity: &ClientIdentity) -> Arc<IdentityBuckets> {
-        let buckets = self.policed.of(&identity.name);
+        let buckets = self.policed.of(&identity.name, &self.memory);
         buckets.set(self.handler.limits(identity));
         buckets
     }

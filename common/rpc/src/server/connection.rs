@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use super::activity_meter::{ConnectionMeter, PayloadBytes};
 use super::inline_policy::InlinePolicy;
 use super::policing::IdentityBuckets;
+use super::request_memory::MemoryGrant;
 use super::request_trace::RequestTrace;
 use super::{AuthenticatedPeer, ServerState};
 use crate::founding_gate::GatePass;
@@ -151,7 +152,7 @@ impl<H: Handler> ServerConnection<H> {
         loop {
             // Inline requests must not starve other tasks of this thread.
             consume_budget().await;
-            let slot = take(&self.slots, 1).await;
+            let slot = take_slot(&self.slots).await;
             let Some(header) = reader.header().await? else {
                 return Ok(());
             };
@@ -165,7 +166,8 @@ impl<H: Handler> ServerConnection<H> {
                 buckets.admit(&header).await;
             }
             let length = (header.body_bytes + header.payload_bytes) as usize;
-            let memory = take(&self.shared.bytes, self.budget(length)).await;
+            let share = self.buckets.as_ref().map(|buckets| &buckets.memory);
+            let memory = self.shared.memory.take(self.peer.role, share, length).await;
             let mut request = if reader.buffered() >= length {
                 receive(reader, &header, deadline).await?
             } else {
@@ -200,18 +202,12 @@ impl<H: Handler> ServerConnection<H> {
         }
     }
 
-    /// Returns the share of a frame. One frame may exceed the whole budget, if it is alone.
-    fn budget(&self, length: usize) -> u32 {
-        let most = self.shared.limits.payload_bytes_in_flight.max(1);
-        u32::try_from(length.min(most)).unwrap_or(u32::MAX)
-    }
-
     /// Handles a request. Never cancelled.
     async fn answer(
         self: Arc<Self>,
         received: ReceivedRequest,
         slot: OwnedSemaphorePermit,
-        memory: OwnedSemaphorePermit,
+        memory: MemoryGrant,
     ) {
         let ReceivedRequest {
             request,
@@ -333,14 +329,14 @@ async fn receive(
     })
 }
 
-async fn take(semaphore: &Arc<Semaphore>, count: u32) -> OwnedSemaphorePermit {
-    match semaphore.clone().try_acquire_many_owned(count) {
+async fn take_slot(slots: &Arc<Semaphore>) -> OwnedSemaphorePermit {
+    match slots.clone().try_acquire_owned() {
         Ok(permit) => permit,
-        Err(_) => semaphore
+        Err(_) => slots
             .clone()
-            .acquire_many_owned(count)
+            .acquire_owned()
             .await
-            .expect("these semaphores are never closed"),
+            .expect("the slots are never closed"),
     }
 }
 

@@ -6,6 +6,7 @@ mod connection;
 mod inline_policy;
 mod policing;
 mod rate_limited_log;
+mod request_memory;
 mod request_trace;
 
 use std::io;
@@ -17,7 +18,6 @@ use eggs_proto::AdmissionVerdict;
 use eggs_proto::activity::is_client_program;
 use eggs_proto::hello::PeerRole;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -25,9 +25,13 @@ use tokio_util::task::TaskTracker;
 use crate::frame_reader::ReadError;
 use crate::handshake::{self, HandshakeConnection, HandshakeError};
 use crate::limits::ms;
-use crate::{Credentials, Encryption, Handler, Peer, ServerLimits, socket};
+use crate::{
+    BusyGuard, ConnectionOwner, ConnectionPlace, ConnectionTable, Credentials, Encryption, Handler,
+    Peer, ServerLimits, socket,
+};
 pub use activity_meter::{ActivityMeter, MetadataOperation};
 pub(crate) use rate_limited_log::RateLimitedLog;
+use request_memory::RequestMemory;
 
 /// Length of the kernel's queue of new connections.
 const BACKLOG: u32 = 1024;
@@ -47,10 +51,11 @@ struct ServerState<H> {
     credentials: Credentials,
     encryption: Encryption,
     limits: ServerLimits,
-    /// Slots for authenticated connections.
-    connections: Arc<Semaphore>,
-    /// Bytes of requests that the server may still take into memory.
-    bytes: Arc<Semaphore>,
+    /// The authenticated connections of clients.
+    clients: ConnectionTable,
+    /// Those of servers.
+    servers: ConnectionTable,
+    memory: RequestMemory,
     log: Arc<RateLimitedLog>,
     policed: policing::PolicedIdentities,
     meter: ActivityMeter,
@@ -74,15 +79,13 @@ impl<H: Handler> Server<H> {
         let listener = listen(address)
             .map_err(|e| io::Error::new(e.kind(), format!("listen on {address}: {e}")))?;
         let local = listener.local_addr()?;
-        let bytes = limits
-            .payload_bytes_in_flight
-            .clamp(1, Semaphore::MAX_PERMITS);
         let shared = Arc::new(ServerState {
             handler,
             credentials,
             encryption: Encryption::default(),
-            connections: Arc::new(Semaphore::new(limits.connections)),
-            bytes: Arc::new(Semaphore::new(bytes)),
+            clients: ConnectionTable::new(limits.connections),
+            servers: ConnectionTable::new(limits.connections),
+            memory: RequestMemory::new(limits.payload_bytes_in_flight),
             log: Arc::default(),
             policed: Default::default(),
             meter: ActivityMeter::default(),
@@ -118,11 +121,10 @@ impl<H: Handler> Server<H> {
     /// [`ServerLimits::stop_ms`].
     pub async fn run(self, shutdown: CancellationToken) {
         let tasks = TaskTracker::new();
-        let handshakes = Arc::new(Semaphore::new(self.shared.limits.handshakes.max(1)));
         tokio::select! {
             biased;
             () = shutdown.cancelled() => {}
-            () = self.accept_all(&tasks, &handshakes, &shutdown) => {}
+            () = self.accept_all(&tasks, &shutdown) => {}
         }
         drop(self.listener);
         tasks.close();
@@ -134,14 +136,9 @@ impl<H: Handler> Server<H> {
         }
     }
 
-    async fn accept_all(
-        &self,
-        tasks: &TaskTracker,
-        handshakes: &Arc<Semaphore>,
-        shutdown: &CancellationToken,
-    ) {
-        // The semaphore is never closed, so this loop ends only with its task.
-        while let Ok(slot) = handshakes.clone().acquire_owned().await {
+    async fn accept_all(&self, tasks: &TaskTracker, shutdown: &CancellationToken) {
+        let handshakes = ConnectionTable::new(self.shared.limits.handshakes.max(1));
+        loop {
             let (stream, address) = match self.listener.accept().await {
                 Ok(accepted) => accepted,
                 Err(error) => {
@@ -151,13 +148,19 @@ impl<H: Handler> Server<H> {
                 }
             };
             let (shared, stop) = (self.shared.clone(), shutdown.child_token());
+            let displaced = stop.child_token();
+            let Some(place) =
+                handshakes.admit(ConnectionOwner::host(address.ip()), displaced.clone())
+            else {
+                continue;
+            };
             tasks.spawn(async move {
                 let greeted = tokio::select! {
                     biased;
-                    () = stop.cancelled() => return,
-                    greeted = shared.greet(stream, address) => greeted,
+                    () = displaced.cancelled() => return,
+                    greeted = shared.greet(stream, address, &stop) => greeted,
                 };
-                drop(slot);
+                drop(place);
                 if let Some(greeted) = greeted {
                     connection::serve(shared, greeted, stop).await;
                 }
@@ -170,14 +173,21 @@ impl<H: Handler> Server<H> {
 struct AuthenticatedPeer {
     connection: HandshakeConnection,
     peer: Peer,
-    _place: tokio::sync::OwnedSemaphorePermit,
+    /// The connection counts as busy throughout. It ends by itself when it is idle.
+    _place: (BusyGuard, ConnectionPlace),
 }
 
 impl<H: Handler> ServerState<H> {
-    /// Runs the handshake and logs failures.
-    async fn greet(&self, stream: TcpStream, address: SocketAddr) -> Option<AuthenticatedPeer> {
+    /// Runs the handshake and logs failures. `stop` is cancelled when another connection takes the
+    /// place of this one.
+    async fn greet(
+        &self,
+        stream: TcpStream,
+        address: SocketAddr,
+        stop: &CancellationToken,
+    ) -> Option<AuthenticatedPeer> {
         let limit = ms(self.limits.handshake_ms);
-        match timeout(limit, self.try_greet(stream, address)).await {
+        match timeout(limit, self.try_greet(stream, address, stop)).await {
             Ok(Ok(greeted)) => greeted,
             // Port checks connect and leave without a message. They are not worth a log line.
             Ok(Err(
@@ -201,26 +211,43 @@ impl<H: Handler> ServerState<H> {
         &self,
         stream: TcpStream,
         address: SocketAddr,
+        stop: &CancellationToken,
     ) -> Result<Option<AuthenticatedPeer>, HandshakeError> {
         socket::configure(&stream)?;
         let wish = self.encryption.wish(address.ip());
         let mut accepted = handshake::accept(stream, &self.credentials, wish).await?;
         let founding = accepted.pass_gate(&self.credentials).await?;
-        let Ok(slot) = self.connections.clone().try_acquire_owned() else {
+        // An identity that is refused must displace nobody.
+        if let Some(identity) = &accepted.identity {
+            let verdict = self.admission(identity);
+            if verdict != AdmissionVerdict::Accepted {
+                accepted.connection.tell_verdict(verdict).await?;
+                let name = &identity.name;
+                let reason = format!("identity {name} is not admitted: {verdict}");
+                self.log.report(address, &reason);
+                return Ok(None);
+            }
+        }
+        let owner = match &accepted.identity {
+            Some(identity) => ConnectionOwner::Identity(identity.name.clone()),
+            None => ConnectionOwner::host(address.ip()),
+        };
+        let table = match accepted.role {
+            PeerRole::Client => &self.clients,
+            PeerRole::Server => &self.servers,
+        };
+        let Some(place) = table.admit(owner, stop.clone()) else {
             self.log.report(address, &"too many connections");
             return Ok(None);
         };
+        let busy = place.begin_work();
         match &accepted.identity {
             None => accepted.connection.welcome(founding).await?,
-            Some(identity) => {
-                let verdict = self.admission(identity);
-                accepted.connection.tell_verdict(verdict).await?;
-                if verdict != AdmissionVerdict::Accepted {
-                    let name = &identity.name;
-                    let reason = format!("identity {name} is not admitted: {verdict}");
-                    self.log.report(address, &reason);
-                    return Ok(None);
-                }
+            Some(_) => {
+                accepted
+                    .connection
+                    .tell_verdict(AdmissionVerdict::Accepted)
+                    .await?
             }
         }
         Ok(Some(AuthenticatedPeer {
@@ -233,7 +260,7 @@ impl<H: Handler> ServerState<H> {
                 program: accepted.program,
                 log: self.log.clone(),
             },
-            _place: slot,
+            _place: (busy, place),
         }))
     }
 }

@@ -146,19 +146,18 @@ async fn only_proof_opens_a_connection() {
 #[tokio::test]
 async fn slow_handshakes_do_not_keep_others_out() {
     let server = serve(ServerLimits {
-        handshake_ms: 50,
+        handshake_ms: 3_600_000,
         handshakes: 2,
         ..ServerLimits::default()
     });
     let mut loris = Vec::new();
     for _ in 0..6 {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
-        stream
-            .write_all(&hello(PeerRole::Client)[..10])
-            .await
-            .unwrap();
+        // The server may have closed it already.
+        let _ = stream.write_all(&hello(PeerRole::Client)[..10]).await;
         loris.push(stream);
     }
+    assert!(is_closed(&mut loris[0]).await);
     let client = client(ClientLimits::default());
     assert_eq!(
         ask(&client, server.address, LONG, "echo")

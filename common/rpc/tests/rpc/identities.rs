@@ -49,6 +49,30 @@ async fn a_server_knows_the_identity_of_its_client() {
 }
 
 #[tokio::test]
+async fn an_identity_takes_neither_all_connections_nor_all_memory() {
+    let server = serve(ServerLimits {
+        connections: 4,
+        payload_bytes_in_flight: 1 << 20,
+        ..ServerLimits::default()
+    });
+    let (address, mut guests) = (server.address, Vec::new());
+    for _ in 0..4 {
+        let guest = restricted(identity(), cluster().derive_identity(&identity()));
+        ask(&guest, address, LONG, "echo").await.unwrap();
+        guests.push(guest);
+    }
+    let mut held = tokio::task::JoinSet::new();
+    for guest in guests {
+        held.spawn(async move { ask(&guest, address, LONG, "hold".repeat(1 << 18)).await });
+    }
+    server.handler.until_started(5).await;
+    let other = crate::common::client(ClientLimits::default());
+    ask(&other, address, LONG, "echo".repeat(1 << 16))
+        .await
+        .unwrap();
+}
+
+#[tokio::test]
 async fn changed_identities_and_those_of_other_clusters_are_refused() {
     let server = serve(ServerLimits::default());
     let refused = async |identity, secret| {

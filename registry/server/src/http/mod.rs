@@ -1,14 +1,11 @@
 //! The HTTP server: dashboard, JSON, metrics and health. Every replica serves the state that it has
 //! applied. What needs a sign-in is in [`eggs_console`].
 //!
-//! **Invariant:** without a sign-in, no HTTP request changes state. No connection outlives
-//! [`limits::CONNECTION_MAX`] by more than one pause.
+//! **Invariant:** without a sign-in, no HTTP request changes state.
 
 mod assets;
-mod connection_limits;
 mod dashboard;
 mod hardening;
-mod limits;
 mod metrics;
 mod tls;
 mod web;
@@ -70,7 +67,7 @@ impl HttpServer {
 
     /// Serves until dropped. Returns only after a fault.
     pub(crate) async fn run(self, web: Arc<HttpContext>, console: Arc<Console>) -> io::Error {
-        let plain = connection_limits::GuardedListener::new(self.listener);
+        let plain = eggs_obs::GuardedListener::new(self.listener);
         let signed_in = dashboard::operator_routes(web.clone(), console.clone());
         let everything = router(web.clone(), signed_in.merge(console.routes()));
         let served = match self.tls {

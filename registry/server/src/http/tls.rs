@@ -5,11 +5,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::serve::Listener;
+use eggs_obs::{GuardedListener, GuardedStream};
 use eggs_rpc::{HttpsAcceptor, HttpsStream};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
-
-use super::connection_limits::{GuardedListener, GuardedStream};
 
 pub(super) struct TlsListener {
     /// Its limit of connections also bounds the handshakes.
