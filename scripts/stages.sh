@@ -7,6 +7,8 @@
 #
 # A stage runs once, and later stages do not repeat it as their prerequisite. A failed stage ends the run only if it installs or
 # builds the tests, because all others would fail in the same way.
+#
+# With LAST_START=SECONDS (since 1970), no stage begins after that time. The summary names those that were left out.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 export LC_NUMERIC=C
@@ -36,6 +38,11 @@ note_tests() {
 # run_stage NAME WHERE: WHERE is empty, or says that the stage ran in the background.
 run_stage() {
     local TIMEFORMAT=%R result=ok passed
+    if [ -n "${LAST_START:-}" ] && [ "$EPOCHSECONDS" -gt "$LAST_START" ]; then
+        echo "skipped: $1: no time was left" | tee -a "$STAGE_NOTES"
+        echo "$1" >>"$work/passed"
+        return 0
+    fi
     mapfile -t passed < <(sed 's/^/--old-file=/' "$work/passed")
     echo "== $1"
     { time make "${passed[@]}" "$1" 2>&3 3>&-; } 3>&2 2>"$work/$1.time" && echo "$1" >>"$work/passed" || result=FAILED

@@ -3,8 +3,8 @@
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 REST_STAGES := deps-test-all test-programs \
-	+kmod-guest +python-install +s3-tools +checked-programs cluster-test wait \
-	+sim-test +sim-bugs kmod-test python-test s3-test wait raft-crash
+	+s3-tools +python-install +checked-programs +kmod-guest cluster-test s3-test wait \
+	+sim-test +sim-bugs python-test kmod-test wait raft-crash
 # CI has 90 minutes on two cores. It leaves out these stages, and the slow parts of the kernel client's test.
 SLOW_STAGES := +rocksdb-test fuzz
 CI_KMOD_PARTS := reading names files hosts
@@ -28,10 +28,11 @@ test-programs: deps-test ## builds the programs and the tests
 	cargo build $(QUICK) --tests $(addprefix --bin ,$(PROGRAMS) eggstests)
 	@cargo nextest list --cargo-quiet $(QUICK) --tests --list-type binaries-only --message-format json >$(TEST_LIST)
 
-check: deps-test #! checks format, lints, layout and pages
+check: deps-test #! checks format, lints, layout, pages and licences
 	cargo fmt --all --check
 	cargo clippy $(QUICK) --all-targets -- -D warnings
 	cargo test --quiet $(QUICK) --test lint
+	@scripts/deny.sh
 	@cargo fetch --locked --manifest-path client/python/Cargo.toml # it has a lock file of its own, which must fit
 
 unit: test-programs ## runs the tests that start no whole cluster; ARGS=... for nextest
