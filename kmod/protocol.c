@@ -893,9 +893,23 @@ void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct w
 	wire_put_new_attributes(w, &v->attributes);
 }
 
+void wire_put_removal_condition(struct eggs_writer *w, const struct wire_removal_condition *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->without);
+}
+
+void wire_put_option_removal_condition(struct eggs_writer *w, const struct wire_option_removal_condition *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_removal_condition(w, &v->value);
+}
+
 void wire_put_cdc_operation_remove_directory(struct eggs_writer *w, const struct wire_cdc_operation_remove_directory *v)
 {
 	wire_put_entry_name(w, &v->entry);
+	wire_put_option_removal_condition(w, &v->condition);
 }
 
 void wire_put_cdc_operation_rename(struct eggs_writer *w, const struct wire_cdc_operation_rename *v)

@@ -948,8 +948,21 @@ struct wire_cdc_operation_make_directory {
 };
 void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct wire_cdc_operation_make_directory *v);
 
+struct wire_removal_condition {
+	u64 dir;
+	struct eggs_bytes without;
+};
+void wire_put_removal_condition(struct eggs_writer *w, const struct wire_removal_condition *v);
+
+struct wire_option_removal_condition {
+	bool is_some;
+	struct wire_removal_condition value;
+};
+void wire_put_option_removal_condition(struct eggs_writer *w, const struct wire_option_removal_condition *v);
+
 struct wire_cdc_operation_remove_directory {
 	struct wire_entry_name entry;
+	struct wire_option_removal_condition condition;
 };
 void wire_put_cdc_operation_remove_directory(struct eggs_writer *w, const struct wire_cdc_operation_remove_directory *v);
 

@@ -499,7 +499,14 @@ impl TestCluster {
         let transaction = self.transaction();
         let expected = Some(dir);
         self.lock(parent, text, LockPurpose::Source { expected }, transaction);
-        self.must(dir.shard(), DetachDirectory { dir, transaction });
+        self.must(
+            dir.shard(),
+            DetachDirectory {
+                dir,
+                transaction,
+                condition: None,
+            },
+        );
         let settle = SettleDirectory {
             dir,
             outcome: DirectoryOutcome::Removed,

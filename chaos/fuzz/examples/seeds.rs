@@ -378,7 +378,10 @@ fn coordinator() -> Vec<Vec<u8>> {
             entry: entry("d"),
             attributes: NEW,
         },
-        CdcOperation::RemoveDirectory { entry: entry("d") },
+        CdcOperation::RemoveDirectory {
+            entry: entry("d"),
+            condition: None,
+        },
         CdcOperation::Rename {
             source: entry("a"),
             target: EntryName {

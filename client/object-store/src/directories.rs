@@ -10,7 +10,8 @@
 //! sets those in the step that makes the directory.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{NameScope, Replace, SortedEntry, SortedListing};
+use eggs_proto::cdc::RemovalCondition;
+use eggs_proto::shard::{NameScope, SortedEntry, SortedListing};
 use eggs_proto::{Attributes, FileTime, InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Refusal};
 
 use crate::object_error::{failed, leads_nowhere};
@@ -155,20 +156,23 @@ impl ObjectTree {
             return Ok(false);
         }
         let parent = self.directory(above).await?.ok_or(Refusal::NotFound)?;
-        self.client.remove_directory(parent, name).await?;
-        // Another client may have stored the key of the directory, or made another one of this
-        // name, since the look at it.
-        let removed = self.client.history(parent, name).await?.pop();
-        if let Some(removed) = removed.filter(|last| last.owned && last.inode.is_directory())
-            && !self.is_unwanted(removed.inode).await?
-        {
-            let restored = self.client.undelete(parent, &removed, name, Replace::Never);
-            if let Err(error) = restored.await {
-                tracing::warn!(%parent, %name, %error, "a directory in use was removed: undelete it");
-            }
-            return Ok(false);
-        }
+        self.remove_unstored(parent, name, found.inode).await?;
         Ok(true)
+    }
+
+    /// Removes an empty directory. Fails with `Changed` if another client has stored its key, or
+    /// has made another directory of this name.
+    async fn remove_unstored(
+        &self,
+        parent: InodeId,
+        name: &Name,
+        dir: InodeId,
+    ) -> Result<(), ClientError> {
+        let without = xattr_name(RECORD);
+        let condition = Some(RemovalCondition { dir, without });
+        self.client
+            .remove_directory_if(parent, name, condition)
+            .await
     }
 
     /// Returns true if a directory keeps old versions for ever, or has a policy or a quota of its
@@ -256,11 +260,13 @@ impl ObjectTree {
                 listing.limit = LIST_ENTRIES_MAX;
             }
         }
-        for (dir, name, _) in found.iter().rev() {
-            match self.client.remove_directory(*dir, name).await {
+        for (parent, name, dir) in found.iter().rev() {
+            match self.remove_unstored(*parent, name, *dir).await {
                 Ok(()) => {}
                 Err(error) if error.is_not_found() => {}
-                Err(ClientError::Refused(Refusal::NotEmpty | Refusal::NotDirectory)) => {
+                Err(ClientError::Refused(
+                    Refusal::NotEmpty | Refusal::NotDirectory | Refusal::Changed,
+                )) => {
                     return Ok(false);
                 }
                 Err(error) => return Err(error),

@@ -72,7 +72,7 @@ fn known(store: &dyn StoreRead, request: RequestId) -> Result<Option<CdcAnswer>,
 /// Refuses requests that are wrong in any state.
 fn refusal(operation: &CdcOperation) -> Option<Refusal> {
     let entries = match operation {
-        CdcOperation::MakeDirectory { entry, .. } | CdcOperation::RemoveDirectory { entry } => {
+        CdcOperation::MakeDirectory { entry, .. } | CdcOperation::RemoveDirectory { entry, .. } => {
             [entry, entry]
         }
         CdcOperation::Rename { source, target, .. } => [source, target],

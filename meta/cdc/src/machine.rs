@@ -93,7 +93,7 @@ fn advance(
         CdcOperation::MakeDirectory { .. } => {
             make_directory::advance(store, transaction, outcome, context)
         }
-        CdcOperation::RemoveDirectory { entry } => {
+        CdcOperation::RemoveDirectory { entry, .. } => {
             remove_directory::advance(store, transaction, &entry, outcome, context)
         }
         CdcOperation::Rename {

@@ -241,10 +241,22 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
             };
             lock(target?, LockPurpose::Target { replace, kind })
         }
-        TransactionStep::Detach { dir, .. } => (
-            dir.shard(),
-            ShardChange::DetachDirectory(DetachDirectory { dir, transaction }),
-        ),
+        TransactionStep::Detach { dir, .. } => {
+            let condition = match &record.operation {
+                CdcOperation::RemoveDirectory { condition, .. } => condition.clone(),
+                CdcOperation::Rename { .. }
+                | CdcOperation::MakeDirectory { .. }
+                | CdcOperation::UndeleteDirectory { .. }
+                | CdcOperation::Link { .. }
+                | CdcOperation::SetAside { .. } => None,
+            };
+            let detach = DetachDirectory {
+                dir,
+                transaction,
+                condition,
+            };
+            (dir.shard(), ShardChange::DetachDirectory(detach))
+        }
         TransactionStep::SetTarget { inode } => release(target?, ReleaseAction::Set { inode }),
         TransactionStep::SettleMoved { dir } => {
             let parent = target?.dir;

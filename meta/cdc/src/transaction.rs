@@ -126,7 +126,7 @@ impl Transaction {
             CdcOperation::MakeDirectory { .. }
             | CdcOperation::UndeleteDirectory { .. }
             | CdcOperation::SetAside { .. } => None,
-            CdcOperation::RemoveDirectory { entry } => Some(entry),
+            CdcOperation::RemoveDirectory { entry, .. } => Some(entry),
             CdcOperation::Rename { source, .. } | CdcOperation::Link { source, .. } => Some(source),
         }
     }
@@ -267,11 +267,14 @@ mod tests {
                 "01010203028184808080808004016e8184808080808004016e01040401018080808080808004010000010000"
             ],
         );
-        let remove = CdcOperation::RemoveDirectory { entry: entry() };
+        let remove = CdcOperation::RemoveDirectory {
+            entry: entry(),
+            condition: None,
+        };
         check(
             remove,
             TransactionStep::KeepSource,
-            expect!["01010203018184808080808004016e040d018080808080808004010000010000"],
+            expect!["01010203018184808080808004016e00040d018080808080808004010000010000"],
         );
     }
 }

@@ -142,7 +142,7 @@ impl AuditedChange {
     pub(crate) fn of_cdc(id: RequestId, operation: CdcOperation) -> Self {
         let (verb, names) = match operation {
             CdcOperation::MakeDirectory { entry, .. } => ("mkdir", vec![entry]),
-            CdcOperation::RemoveDirectory { entry } => ("rmdir", vec![entry]),
+            CdcOperation::RemoveDirectory { entry, .. } => ("rmdir", vec![entry]),
             CdcOperation::UndeleteDirectory { entry, .. } => ("undelete", vec![entry]),
             CdcOperation::Rename { source, target, .. } => ("rename", vec![source, target]),
             CdcOperation::Link { source, target, .. } => ("link", vec![source, target]),

@@ -184,10 +184,22 @@ fn directories(bench: &mut Bench) {
     }
     let barred = bench.create_directory("barred", 2);
     let (dir, transaction) = (barred, T2);
-    bench.serve(DetachDirectory { dir, transaction }).unwrap();
+    bench
+        .serve(DetachDirectory {
+            dir,
+            transaction,
+            condition: None,
+        })
+        .unwrap();
     let (dir, transaction) = (bench.create_directory("removed", 3), T1);
     lock(bench, "removed", LockPurpose::Source { expected: None }, T1);
-    bench.serve(DetachDirectory { dir, transaction }).unwrap();
+    bench
+        .serve(DetachDirectory {
+            dir,
+            transaction,
+            condition: None,
+        })
+        .unwrap();
     let settle = SettleDirectory {
         dir,
         outcome: DirectoryOutcome::Removed,

@@ -104,6 +104,7 @@ impl Vandal {
         let detach = DetachDirectory {
             dir: barred,
             transaction: NOBODY,
+            condition: None,
         };
         self.change(barred, detach).await?;
         let strayed = self.find("strayed").await?;

@@ -199,7 +199,10 @@ impl Act {
 
     pub(super) async fn remove_directory(&self, random: &mut Random) -> Outcome<()> {
         let entry = self.known_entry(random, InodeId::is_directory);
-        let operation = CdcOperation::RemoveDirectory { entry };
+        let operation = CdcOperation::RemoveDirectory {
+            entry,
+            condition: None,
+        };
         self.client.transact(operation, self.deadline_us).await?;
         Ok(())
     }

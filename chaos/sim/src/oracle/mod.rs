@@ -103,7 +103,7 @@ impl Oracle {
             .values()
             .any(|known| match &known.operation {
                 CdcOperation::MakeDirectory { entry, .. }
-                | CdcOperation::RemoveDirectory { entry }
+                | CdcOperation::RemoveDirectory { entry, .. }
                 | CdcOperation::UndeleteDirectory { entry, .. }
                 | CdcOperation::SetAside { place: entry, .. } => entry == at,
                 CdcOperation::Rename { source, target, .. }

@@ -149,7 +149,7 @@ impl World {
         match &known.operation {
             CdcOperation::MakeDirectory { .. } => Err("making a directory needs no lock".into()),
             CdcOperation::SetAside { .. } => Err("an old version changes no name".into()),
-            CdcOperation::RemoveDirectory { entry } => names.remove_directory(entry),
+            CdcOperation::RemoveDirectory { entry, .. } => names.remove_directory(entry),
             CdcOperation::UndeleteDirectory { entry, inode, .. } => {
                 self.oracle.created.remove(inode);
                 names.undelete_directory(entry, *inode)

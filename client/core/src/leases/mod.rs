@@ -233,7 +233,7 @@ impl Inner {
         let (parts, removed) = match operation {
             CdcOperation::MakeDirectory { entry, .. }
             | CdcOperation::UndeleteDirectory { entry, .. } => (vec![part(entry)], None),
-            CdcOperation::RemoveDirectory { entry } => (vec![part(entry)], Some(entry)),
+            CdcOperation::RemoveDirectory { entry, .. } => (vec![part(entry)], Some(entry)),
             CdcOperation::Rename { source, target, .. } => {
                 (vec![part(source), part(target)], Some(target))
             }

@@ -1,7 +1,7 @@
 //! Creating, removing and describing directories.
 
 use eggs_cluster::Deadline;
-use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
 use eggs_proto::shard::{DirectoryInfo, ShardQuery};
 use eggs_proto::{Feature, InodeId, LevelRange, Name, NewAttributes};
 
@@ -25,10 +25,21 @@ impl Client {
     /// Removes an empty directory, which becomes a snapshot. Fails with `NotEmpty` if it has
     /// entries.
     pub async fn remove_directory(&self, dir: InodeId, name: &Name) -> Result<(), ClientError> {
+        self.remove_directory_if(dir, name, None).await
+    }
+
+    /// Like [`Client::remove_directory`], and fails with `Changed` unless the condition holds in
+    /// the step that removes the directory.
+    pub async fn remove_directory_if(
+        &self,
+        dir: InodeId,
+        name: &Name,
+        condition: Option<RemovalCondition>,
+    ) -> Result<(), ClientError> {
         let name = name.clone();
         let entry = EntryName { dir, name };
-        let operation = CdcOperation::RemoveDirectory { entry };
-        self.cdc(operation).await
+        self.cdc(CdcOperation::RemoveDirectory { entry, condition })
+            .await
     }
 
     /// Returns what only directories have: parent, own policies and number of snapshots.

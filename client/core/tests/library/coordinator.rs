@@ -89,12 +89,13 @@ impl Run<'_> {
                 }
                 Ok(CdcReply::Made(dir))
             }
-            CdcOperation::RemoveDirectory { entry } => {
+            CdcOperation::RemoveDirectory { entry, condition } => {
                 let purpose = LockPurpose::Source { expected: None };
                 let lock = self.lock(&entry, purpose)?.ok_or(Refusal::NotFound)?;
                 let detach = DetachDirectory {
                     dir: lock,
                     transaction,
+                    condition,
                 };
                 if let Err(refusal) = self.step(lock, detach) {
                     self.release(&entry, ReleaseAction::Keep)?;

@@ -338,7 +338,7 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
             vec![AccessNeed::Restore(entry.dir, *inode)],
         ]
         .concat(),
-        CdcOperation::RemoveDirectory { entry } => displaced(entry),
+        CdcOperation::RemoveDirectory { entry, .. } => displaced(entry),
         CdcOperation::Rename { source, target, .. } => {
             [displaced(source), displaced(target)].concat()
         }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::audit::CdcAuditPage;
 use crate::shard::{Replace, SnapshotKey};
-use crate::{InodeId, Name, NewAttributes, RequestId, TransactionId, UnexpectedReply};
+use crate::{InodeId, Name, NewAttributes, RequestId, TransactionId, UnexpectedReply, XattrName};
 
 /// A request to the CDC.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +48,15 @@ pub struct EntryName {
     pub name: Name,
 }
 
+/// What a client has seen of a directory before it decided to remove it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemovalCondition {
+    /// The name still stands for this directory.
+    pub dir: InodeId,
+    /// The directory still lacks this extended attribute.
+    pub without: XattrName,
+}
+
 /// Changes that span shards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CdcOperation {
@@ -62,6 +71,8 @@ pub enum CdcOperation {
     RemoveDirectory {
         /// Which.
         entry: EntryName,
+        /// Refused with `Changed` unless it holds.
+        condition: Option<RemovalCondition>,
     },
     /// Renames across directories, and in one directory where a directory is in the way. → `Done`
     Rename {

@@ -31,7 +31,10 @@ fn cdc() {
         dir: DIR,
         name: name(),
     };
-    let operation = CdcOperation::RemoveDirectory { entry: entry() };
+    let operation = CdcOperation::RemoveDirectory {
+        entry: entry(),
+        condition: None,
+    };
     pin!(
         CdcRequest[Run, Status, Audit, RepairParent],
         [
@@ -41,7 +44,7 @@ fn cdc() {
             CdcRequest::RepairParent { dir: DIR, known: None, parent: Some(DIR) },
         ],
         expect![[r#"
-            Run 000607018184808080808004016e
+            Run 000607018184808080808004016e00
             Status 01
             Audit 0201818480808080800401
             RepairParent 03818480808080800400018184808080808004
@@ -51,7 +54,7 @@ fn cdc() {
         CdcOperation[MakeDirectory, RemoveDirectory, Rename, UndeleteDirectory, Link, SetAside],
         [
             CdcOperation::MakeDirectory { entry: entry(), attributes: NEW },
-            CdcOperation::RemoveDirectory { entry: entry() },
+            CdcOperation::RemoveDirectory { entry: entry(), condition: None },
             CdcOperation::Rename { source: entry(), target: entry(), replace: Replace::Never },
             CdcOperation::UndeleteDirectory { entry: entry(), key: snapshot_key(), inode: DIR },
             CdcOperation::Link { file: FILE, source: entry(), target: entry() },
@@ -59,7 +62,7 @@ fn cdc() {
         ],
         expect![[r#"
             MakeDirectory 008184808080808004016ea4030c0d011b00
-            RemoveDirectory 018184808080808004016e
+            RemoveDirectory 018184808080808004016e00
             Rename 028184808080808004016e8184808080808004016e00
             UndeleteDirectory 038184808080808004016e1b016e1c8184808080808004
             Link 0481868080808080088184808080808004016e8184808080808004016e

@@ -239,7 +239,7 @@ fn shard_changes() {
             ShardChange::ReleaseDentry(ReleaseDentry {
                 dir, name: name(), action: ReleaseAction::Keep, transaction,
             }),
-            ShardChange::DetachDirectory(DetachDirectory { dir, transaction }),
+            ShardChange::DetachDirectory(DetachDirectory { dir, transaction, condition: None }),
             ShardChange::SettleDirectory(SettleDirectory {
                 dir, outcome: DirectoryOutcome::Attached, transaction,
             }),
@@ -342,7 +342,7 @@ fn shard_changes() {
             LinkDirectory 198184808080808004016e818480808080800405
             LockDentry 1a8184808080808004016e000005
             ReleaseDentry 1b8184808080808004016e0005
-            DetachDirectory 1c818480808080800405
+            DetachDirectory 1c81848080808080040500
             SettleDirectory 1d81848080808080040005
             CreateWithExtent 1e8184808080808004a4030c0d011b0001780201010101802001030109
             Undelete 1f81848080808080041b016e1c8186808080808008016e01

@@ -459,7 +459,10 @@ pub fn mkdir(entry: EntryName) -> CdcOperation {
 }
 
 pub fn rmdir(entry: EntryName) -> CdcOperation {
-    CdcOperation::RemoveDirectory { entry }
+    CdcOperation::RemoveDirectory {
+        entry,
+        condition: None,
+    }
 }
 
 pub fn undelete(entry: EntryName, version: Version) -> CdcOperation {

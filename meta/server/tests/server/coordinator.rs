@@ -45,10 +45,20 @@ async fn directories_are_made_moved_and_removed_also_without_their_leader() {
     let leader = leader(&c).await;
     c.stop_one(ProcessRole::Cdc, leader).await;
     let entry = at(ROOT, "b");
-    let full = c.run(CdcOperation::RemoveDirectory { entry }).await;
+    let full = c
+        .run(CdcOperation::RemoveDirectory {
+            entry,
+            condition: None,
+        })
+        .await;
     assert_eq!(full, Err(Refusal::NotEmpty));
     let entry = at(ROOT, "a");
-    let removed = c.run(CdcOperation::RemoveDirectory { entry }).await;
+    let removed = c
+        .run(CdcOperation::RemoveDirectory {
+            entry,
+            condition: None,
+        })
+        .await;
     assert_eq!(removed, Ok(CdcReply::Done));
     assert_eq!(c.lookup(&at(ROOT, "a")).await, Err(Refusal::NotFound));
     many_at_once(&mut c).await;

@@ -278,6 +278,7 @@ fn transactions(own: InodeId, other: InodeId, file: InodeId) -> Vec<CdcOperation
         },
         CdcOperation::RemoveDirectory {
             entry: at(other, "d"),
+            condition: None,
         },
         CdcOperation::Rename {
             source: at(other, "f"),

@@ -52,7 +52,10 @@ async fn a_restricted_client_restores_only_where_it_may_write() {
         c.change(dir, unlink).await.unwrap();
         let below = c.mkdir(at(dir, "below")).await.unwrap();
         let entry = at(dir, "below");
-        let remove = CdcOperation::RemoveDirectory { entry };
+        let remove = CdcOperation::RemoveDirectory {
+            entry,
+            condition: None,
+        };
         c.run(remove).await.unwrap();
         let file = old_version(&c, dir, file).await;
         let below = old_version(&c, dir, below).await;

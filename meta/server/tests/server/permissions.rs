@@ -210,7 +210,10 @@ async fn names_change_as_mode_and_sticky_bit_say() {
         is_denied(unlink(&mut c, dir, "theirs").await, "unlink");
         is_denied(create_as(&mut c, dir, "theirs", MINE).await, "replace");
         let entry = at(dir, "empty");
-        let rmdir = CdcOperation::RemoveDirectory { entry };
+        let rmdir = CdcOperation::RemoveDirectory {
+            entry,
+            condition: None,
+        };
         is_denied(c.run(rmdir).await, "rmdir");
         for (source, target) in [("theirs", "new"), ("mine", "theirs")] {
             let rename = RenameDentry {

@@ -155,6 +155,7 @@ async fn nonsense_is_refused(c: &mut Cluster) {
     let of_the_coordinator = DetachDirectory {
         dir: ROOT,
         transaction: TransactionId(1),
+        condition: None,
     };
     let answer = c.change(ROOT, of_the_coordinator).await;
     assert_eq!(answer, Err(Refusal::Forbidden));

@@ -560,7 +560,11 @@ impl ChangeGenerator {
                 action: self.action(),
                 transaction,
             }),
-            6 => C::DetachDirectory(DetachDirectory { dir, transaction }),
+            6 => C::DetachDirectory(DetachDirectory {
+                dir,
+                transaction,
+                condition: None,
+            }),
             _ => C::SettleDirectory(SettleDirectory {
                 dir,
                 outcome: match self.below(3) {

@@ -194,6 +194,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         let detach = eggs_proto::shard::DetachDirectory {
             dir: generator::dir_of(2),
             transaction: eggs_proto::TransactionId(0),
+            condition: None,
         };
         bench.serve(detach).unwrap();
     }

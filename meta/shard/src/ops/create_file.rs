@@ -117,7 +117,13 @@ mod tests {
         let mut bench = Bench::new();
         let dir = bench.create_directory("d", 1);
         let transaction = TransactionId(5);
-        bench.serve(DetachDirectory { dir, transaction }).unwrap();
+        bench
+            .serve(DetachDirectory {
+                dir,
+                transaction,
+                condition: None,
+            })
+            .unwrap();
         let locked = bench.create_file_as(dir, "f", Replace::Never);
         assert_eq!(locked, Err(Refusal::Locked));
         bench

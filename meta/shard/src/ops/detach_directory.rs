@@ -30,6 +30,12 @@ impl Operation for DetachDirectory {
             DirectoryStatus::Removed(_) => return Err(Refusal::NotFound.into()),
             DirectoryStatus::Attached => {}
         }
+        if let Some(condition) = &self.condition
+            && (condition.dir != self.dir
+                || state.read().xattr(self.dir, &condition.without)?.is_some())
+        {
+            return Err(Refusal::Changed.into());
+        }
         if record.entries + record.reserved > 0 && !planted(Bug::DetachIgnoresEntries) {
             return Err(Refusal::NotEmpty.into());
         }
@@ -47,17 +53,22 @@ impl Operation for DetachDirectory {
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::cdc::RemovalCondition;
     use eggs_proto::shard::{
         CollectSnapshot, DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, ReleaseDentry,
-        RemoveDirectory, Replace, SettleDirectory, ShardQuery, ShardReply, UnlinkFile,
+        RemoveDirectory, Replace, SetXattr, SettleDirectory, ShardQuery, ShardReply, UnlinkFile,
     };
-    use eggs_proto::{InodeKind, TransactionId};
+    use eggs_proto::{InodeKind, TransactionId, XattrMode, XattrName};
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, T1, T2, name};
 
     fn detach(bench: &mut Bench, dir: InodeId, transaction: TransactionId) -> Answer {
-        bench.serve(DetachDirectory { dir, transaction })
+        bench.serve(DetachDirectory {
+            dir,
+            transaction,
+            condition: None,
+        })
     }
 
     fn settle(
@@ -90,6 +101,35 @@ mod tests {
         assert_eq!(detach(&mut bench, dir, T2), Err(Refusal::Locked));
         let root = detach(&mut bench, ROOT, T1);
         assert_eq!(root, Err(Refusal::Invalid(InvalidArgument::Kind)));
+    }
+
+    #[test]
+    fn a_directory_that_has_changed_since_the_client_looked_stays() {
+        let mut bench = Bench::new();
+        let (dir, other) = (
+            bench.create_directory("d", 1),
+            bench.create_directory("e", 2),
+        );
+        let mark = XattrName::new("user.mark").unwrap();
+        let detach_if = |bench: &mut Bench, dir, seen| {
+            let without = mark.clone();
+            let condition = Some(RemovalCondition { dir: seen, without });
+            bench.serve(DetachDirectory {
+                dir,
+                transaction: T1,
+                condition,
+            })
+        };
+        assert_eq!(detach_if(&mut bench, dir, other), Err(Refusal::Changed));
+        let set = SetXattr {
+            inode: dir,
+            name: mark.clone(),
+            value: Vec::new(),
+            mode: XattrMode::Set,
+        };
+        bench.change(set).unwrap();
+        assert_eq!(detach_if(&mut bench, dir, dir), Err(Refusal::Changed));
+        assert_eq!(detach_if(&mut bench, other, other), Ok(ShardReply::Done));
     }
 
     #[test]

@@ -109,6 +109,7 @@ mod tests {
         let detach = DetachDirectory {
             dir,
             transaction: T1,
+            condition: None,
         };
         assert_eq!(bench.serve(detach.clone()), Err(Refusal::NotEmpty));
         let scrap = ScrapTransient {

@@ -103,6 +103,7 @@ mod tests {
             ShardChange::DetachDirectory(DetachDirectory {
                 dir,
                 transaction: T1,
+                condition: None,
             }),
             settle(dir, DirectoryOutcome::Removed, T1),
             ShardChange::ReleaseDentry(ReleaseDentry {

@@ -133,7 +133,11 @@ impl Run {
             Err(refusal) => return (Err(refusal), expected),
         };
         let detached = if dir.is_directory() {
-            self.change(DetachDirectory { dir, transaction })
+            self.change(DetachDirectory {
+                dir,
+                transaction,
+                condition: None,
+            })
         } else {
             Err(Refusal::NotDirectory)
         };

@@ -18,7 +18,7 @@ use super::reply::{
 };
 use super::versioning::{DiscardVersion, MarkDeleted};
 use crate::audit::ShardRepair;
-use crate::cdc::EntryName;
+use crate::cdc::{EntryName, RemovalCondition};
 use crate::tree::{FileWatch, TreeReport};
 use crate::{
     AttributeChange, Attributes, BlockServiceId, Cookie, InodeId, MacTag, Name, NewAttributes,
@@ -456,6 +456,8 @@ pub struct DetachDirectory {
     pub dir: InodeId,
     /// The transaction.
     pub transaction: TransactionId,
+    /// What the client has asked for, besides that the directory is empty.
+    pub condition: Option<RemovalCondition>,
 }
 
 /// A step of the CDC: ends the bar, or makes it final with the directory being a snapshot.

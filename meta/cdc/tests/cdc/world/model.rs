@@ -101,7 +101,7 @@ impl Model {
             Action::CreateFile(entry) => next.create(entry, outcome),
             Action::Unlink(entry) => next.unlink(entry),
             Action::Run(CdcOperation::MakeDirectory { entry, .. }) => next.create(entry, outcome),
-            Action::Run(CdcOperation::RemoveDirectory { entry }) => next.remove(entry),
+            Action::Run(CdcOperation::RemoveDirectory { entry, .. }) => next.remove(entry),
             Action::Run(CdcOperation::Rename {
                 source,
                 target,

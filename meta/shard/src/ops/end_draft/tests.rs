@@ -256,6 +256,7 @@ fn a_draft_keeps_its_reserved_name_and_its_directory() {
     let detach = DetachDirectory {
         dir,
         transaction: T1,
+        condition: None,
     };
     assert_eq!(bench.serve(detach.clone()), Err(Refusal::NotEmpty));
     bench.end(&new, SetAside, Some(moved)).unwrap();
