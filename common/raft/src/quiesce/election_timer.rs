@@ -21,7 +21,7 @@ use crate::node::scan_pace::pause_after;
 /// Interval of the checks, unless a peer's status changes.
 const ROUND: Duration = Duration::from_millis(100);
 /// Interval of the checks while all groups have leaders and no peer's status changes. A check
-/// reads the state of every group, so it is most of what an idle process does.
+/// reads the state of every group, which an idle process should not do often.
 const ROUND_WITH_LEADERS: Duration = Duration::from_millis(500);
 /// Interval while this replica campaigns as the successor.
 const ROUND_AS_SUCCESSOR: Duration = Duration::from_millis(25);
