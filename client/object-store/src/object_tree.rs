@@ -8,7 +8,7 @@ use eggs_proto::{InodeId, NewAttributes, Refusal};
 
 use crate::object_error::failed;
 use crate::uploads::SpoolDirectories;
-use crate::{ObjectError, ObjectKey, Versioning};
+use crate::{KeyListing, KeyWalk, ObjectError, ObjectKey, Versioning};
 
 /// Owner and permissions of files and directories that are made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,13 +97,27 @@ impl ObjectTree {
     /// The tree of a directory in this one, which must exist: a bucket. Uploads are kept where
     /// those of this tree are. It has the versioning that the directory has at this moment.
     pub async fn subtree(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
+        self.enter(key).await?.with_stored_versioning().await
+    }
+
+    /// Begins a listing of a subtree. This saves the request for its versioning, which does not
+    /// matter to current objects.
+    pub async fn list_subtree(
+        &self,
+        key: &ObjectKey,
+        listing: KeyListing<'_>,
+    ) -> Result<KeyWalk, ObjectError> {
+        self.enter(key).await?.list(listing).await
+    }
+
+    /// A subtree that still has the versioning of this tree.
+    async fn enter(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
         let dir = self.directory(&key.names()).await.map_err(failed(key))?;
-        let tree = Self {
+        Ok(Self {
             root: dir.ok_or_else(|| key.missing())?,
             path: format!("{}/{key}", self.path.trim_end_matches('/')),
             ..self.clone()
-        };
-        tree.with_stored_versioning().await
+        })
     }
 
     /// The client that it uses.

@@ -1,4 +1,8 @@
-"""What a listing through S3 costs: CPU time of the servers for all keys, and the time for the first key."""
+"""What a listing through S3 costs: CPU time of the servers for all keys, and the time for the first key.
+
+The servers take turns, so that other load on the machine hits both. The CPU time of EggsFS is that of the whole cluster.
+During the turn of one server, the benchmark measures what the other one uses while it is idle.
+"""
 
 import argparse
 import hashlib
@@ -10,6 +14,7 @@ import os
 import re
 import statistics
 import time
+from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
@@ -17,8 +22,8 @@ BUCKET = "listing"
 PREFIX = "keys/"
 LOADERS = 16
 ATTEMPTS = 30
-FULL_LISTINGS = 3
-FIRST_KEYS = 101
+FULL_LISTINGS = 5
+FIRST_KEYS = 501
 SETTLE_SECONDS = 10
 
 
@@ -88,37 +93,57 @@ def count_keys(s3: S3Connection) -> int:
 
 
 def cpu_seconds(program: str) -> float:
-    """Returns the CPU time of all processes whose names begin with `program`."""
+    """Returns the CPU time of the processes whose names begin with `program`, in this network namespace.
+
+    scripts/with-cluster.sh makes that namespace, so other clusters on the machine do not count.
+    """
+    network = os.readlink("/proc/self/ns/net")
     ticks = 0
     for path in Path("/proc").glob("[0-9]*/stat"):
         try:
             front, _, back = path.read_text().rpartition(")")
-        except OSError:  # the process has ended
+            if front.partition("(")[2].startswith(program) and os.readlink(path.parent / "ns/net") == network:
+                ticks += sum(map(int, back.split()[11:13]))
+        except OSError:  # the process has ended, or belongs to another user
             continue
-        if front.partition("(")[2].startswith(program):
-            ticks += sum(map(int, back.split()[11:13]))
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
-def measure_server(name: str, url: str, program: str, keys: int) -> tuple[float, float]:
-    """Returns the CPU seconds of a full listing, and the median milliseconds for the first key."""
-    s3 = S3Connection(url)
-    count_keys(s3)  # warms the caches
-    began, cpu_before = time.monotonic(), cpu_seconds(program)
-    for _ in range(FULL_LISTINGS):
-        found = count_keys(s3)
+@dataclass
+class MeasuredServer:
+    """A server, and its samples so far."""
+
+    name: str
+    program: str
+    s3: S3Connection
+    listing_cpu_seconds: list[float] = field(default_factory=list)
+    listing_seconds: list[float] = field(default_factory=list)
+    idle_cores: list[float] = field(default_factory=list)
+    first_key_ms: list[float] = field(default_factory=list)
+
+    def measure_listing(self, keys: int, idle: "MeasuredServer") -> None:
+        before, idle_before, began = cpu_seconds(self.program), cpu_seconds(idle.program), time.monotonic()
+        found = count_keys(self.s3)
+        self.listing_cpu_seconds.append(cpu_seconds(self.program) - before)
+        self.listing_seconds.append(time.monotonic() - began)
+        idle.idle_cores.append((cpu_seconds(idle.program) - idle_before) / self.listing_seconds[-1])
+        self.s3.http.close()  # it could time out during the turn of the other server
         if found != keys:
-            raise RuntimeError(f"{name} lists {found} of {keys} keys")
-    cpu = (cpu_seconds(program) - cpu_before) / FULL_LISTINGS
-    seconds = (time.monotonic() - began) / FULL_LISTINGS
-    times = []
-    for _ in range(FIRST_KEYS):
+            raise RuntimeError(f"{self.name} lists {found} of {keys} keys")
+
+    def measure_first_key(self) -> None:
         began = time.monotonic()
-        s3.list_page({"max-keys": "1"})
-        times.append(1000 * (time.monotonic() - began))
-    first = statistics.median(times)
-    print(f"{name}: {keys:,} keys in {seconds:.2f} s and {cpu:.2f} CPU-s, first key in {first:.2f} ms")
-    return cpu, first
+        self.s3.list_page({"max-keys": "1"})
+        self.first_key_ms.append(1000 * (time.monotonic() - began))
+
+    def report_medians(self, keys: int) -> tuple[float, float]:
+        """Prints and returns the CPU seconds of a full listing, and the milliseconds for the first key."""
+        warm = self.listing_cpu_seconds[1:]
+        cpu, first = statistics.median(warm), statistics.median(self.first_key_ms)
+        print(f"{self.name}: {keys:,} keys in {cpu:.2f} CPU-s ({min(warm):.2f} to {max(warm):.2f}), first key in {first:.2f} ms")
+        seconds, idle = statistics.median(self.listing_seconds[1:]), statistics.median(self.idle_cores)
+        print(f"  a listing lasts {seconds:.2f} s, in which the idle servers would use {seconds * idle:.2f} CPU-s")
+        return cpu, first
 
 
 def main() -> None:
@@ -126,12 +151,21 @@ def main() -> None:
     options.add_argument("--eggss3", required=True, metavar="URL")
     options.add_argument("--seaweedfs", required=True, metavar="URL")
     options.add_argument("--keys", type=int, default=200_000)
+    options.add_argument("--filled", action="store_true", help="use the keys of an earlier run")
     given = options.parse_args()
-    for url in (given.eggss3, given.seaweedfs):
-        fill_bucket(url, given.keys)
-    time.sleep(SETTLE_SECONDS)  # the servers compact their tables
-    our_cpu, our_first = measure_server("eggss3", given.eggss3, "eggs", given.keys)
-    their_cpu, their_first = measure_server("SeaweedFS", given.seaweedfs, "weed", given.keys)
+    if not given.filled:
+        for url in (given.eggss3, given.seaweedfs):
+            fill_bucket(url, given.keys)
+        time.sleep(SETTLE_SECONDS)  # the servers compact their tables
+    ours = MeasuredServer("eggss3", "eggs", S3Connection(given.eggss3))
+    theirs = MeasuredServer("SeaweedFS", "weed", S3Connection(given.seaweedfs))
+    for _ in range(1 + FULL_LISTINGS):  # the first listing warms the caches
+        ours.measure_listing(given.keys, idle=theirs)
+        theirs.measure_listing(given.keys, idle=ours)
+    for server in [ours, theirs] * FIRST_KEYS:
+        server.measure_first_key()
+    our_cpu, our_first = ours.report_medians(given.keys)
+    their_cpu, their_first = theirs.report_medians(given.keys)
     cpu_ratio = our_cpu / their_cpu if their_cpu else float("nan")
     print(f"eggss3 / SeaweedFS: CPU time {cpu_ratio:.2f} (target 0.5), first key {our_first / their_first:.2f} (target 1)")
 

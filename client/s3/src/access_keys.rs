@@ -19,6 +19,8 @@ use crate::request_rules::{
 
 /// Time between two reads of the file with the keys.
 const RELOAD: Duration = Duration::from_secs(2);
+/// Shortest secret. A single signed request lets an eavesdropper try secrets offline.
+const SECRET_BYTES_MIN: usize = 16;
 
 /// Who may use the server.
 pub struct AccessKeys {
@@ -37,15 +39,17 @@ struct AccessKey {
 /// The list of access keys makes no sense.
 #[derive(Debug, thiserror::Error)]
 pub enum BadAccessKeys {
-    /// No client could sign a request.
-    #[error("there is no access key")]
-    None,
     /// Two keys with the same id.
     #[error("the access key '{0}' is there twice")]
     Twice(String),
-    /// The id or the secret is empty.
-    #[error("the access key '{0}' needs an id and a secret")]
-    Empty(String),
+    /// The id is empty.
+    #[error("an access key needs an id")]
+    NoId,
+    /// The secret could be guessed.
+    #[error(
+        "the secret of the access key '{0}' has fewer than {SECRET_BYTES_MIN} bytes: make one with `openssl rand -hex 16`"
+    )]
+    ShortSecret(String),
     /// Not a directory below that of the server.
     #[error("the root of the access key '{id}'")]
     Root {
@@ -62,8 +66,11 @@ impl AccessKeys {
         let mut keys = BTreeMap::new();
         for entry in file.key {
             let AccessEntry { id, secret, .. } = entry;
-            if id.is_empty() || secret.expose().is_empty() {
-                return Err(BadAccessKeys::Empty(id));
+            if id.is_empty() {
+                return Err(BadAccessKeys::NoId);
+            }
+            if secret.expose().len() < SECRET_BYTES_MIN {
+                return Err(BadAccessKeys::ShortSecret(id));
             }
             let root = match entry.root.trim_matches('/') {
                 "" => None,
@@ -81,14 +88,15 @@ impl AccessKeys {
                 return Err(BadAccessKeys::Twice(id));
             }
         }
-        let public_buckets = file.public_buckets;
-        if keys.is_empty() && public_buckets.is_empty() {
-            return Err(BadAccessKeys::None);
-        }
         Ok(Self {
             keys,
-            public_buckets,
+            public_buckets: file.public_buckets,
         })
+    }
+
+    /// Returns true if the server refuses every request.
+    fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.public_buckets.is_empty()
     }
 
     /// Where the buckets of an access key are; `None` for the directory of the server, which also
@@ -127,7 +135,13 @@ pub struct AccessGate(Arc<RwLock<Arc<AccessKeys>>>);
 impl AccessGate {
     /// Reads the file with the keys.
     pub fn open(path: &Path) -> anyhow::Result<Self> {
-        Ok(Self(Arc::new(RwLock::new(read_keys(path)?))))
+        let keys = read_keys(path)?;
+        anyhow::ensure!(
+            !keys.is_empty(),
+            "there is no access key: add a [[key]] to {}",
+            path.display()
+        );
+        Ok(Self(Arc::new(RwLock::new(keys))))
     }
 
     /// The keys at this moment.
@@ -155,6 +169,9 @@ impl AccessGate {
 
     fn reload(&self, path: &Path) -> anyhow::Result<()> {
         let keys = read_keys(path)?;
+        if keys.is_empty() && !self.keys().is_empty() {
+            tracing::warn!("no access key is left, so the server refuses all requests");
+        }
         *self.0.write() = keys;
         Ok(())
     }
@@ -194,7 +211,7 @@ mod tests {
     fn entry(id: &str, root: &str, read_only: bool) -> AccessEntry {
         AccessEntry {
             id: id.to_owned(),
-            secret: SecretKey::from("secret"),
+            secret: SecretKey::from("0123456789abcdef"),
             root: root.to_owned(),
             read_only,
         }
@@ -221,8 +238,13 @@ mod tests {
     #[test]
     fn a_reload_adds_and_removes_keys_unless_the_file_has_a_mistake() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let store =
-            |id| std::fs::write(&file, format!("[[key]]\nid = {id}\nsecret = 's'")).unwrap();
+        let store = |id| {
+            std::fs::write(
+                &file,
+                format!("[[key]]\nid = {id}\nsecret = '0123456789abcdef'"),
+            )
+            .unwrap()
+        };
         store("'old'");
         let gate = AccessGate::open(file.path()).unwrap();
         let known = || ["old", "new"].map(|id| gate.keys().get(id).is_ok());
@@ -232,6 +254,10 @@ mod tests {
         store("'new'");
         gate.reload(file.path()).unwrap();
         assert_eq!(known(), [false, true]);
+        std::fs::write(&file, "").unwrap();
+        gate.reload(file.path()).unwrap();
+        assert_eq!(known(), [false, false], "the last key can be removed");
+        assert!(AccessGate::open(file.path()).is_err());
     }
 
     #[test]
@@ -244,14 +270,21 @@ mod tests {
             })
             .err()
         };
-        assert!(matches!(refused(vec![]), Some(BadAccessKeys::None)));
+        let short = vec![AccessEntry {
+            secret: SecretKey::from("0123456789abcde"),
+            ..entry("a", "", true)
+        }];
+        assert!(matches!(
+            refused(short),
+            Some(BadAccessKeys::ShortSecret(_))
+        ));
         let twice = vec![entry("a", "", true), entry("a", "", false)];
         assert!(matches!(refused(twice), Some(BadAccessKeys::Twice(_))));
         let outside = vec![entry("a", "../b", true)];
         assert!(matches!(refused(outside), Some(BadAccessKeys::Root { .. })));
         assert!(matches!(
             refused(vec![entry("", "", true)]),
-            Some(BadAccessKeys::Empty(_))
+            Some(BadAccessKeys::NoId)
         ));
     }
 }

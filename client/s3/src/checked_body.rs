@@ -5,7 +5,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64_simd::STANDARD;
 use eggs_object_store::{ChecksumKind, ObjectWriter};
@@ -14,14 +13,11 @@ use hyper::HeaderMap;
 use parking_lot::Mutex;
 use s3s::dto::StreamingBlob;
 use s3s::{Body, S3Result, TrailingHeaders, s3_error as answer};
-use tokio::time::timeout;
 
 use crate::checksums::{ContentHasher, ContentSums, KINDS, kind_named, name_of};
 use crate::request_rules::refuse_unknown_elements;
 use crate::s3_errors::s3_error;
 
-/// How long a client may pause within a body.
-const IDLE_MAX: Duration = Duration::from_secs(60);
 const CHECKSUM: &str = "x-amz-checksum-";
 
 /// The sums that a request has, or announces for after its body.
@@ -72,17 +68,16 @@ impl<'a> ExpectedSums<'a> {
     ) -> S3Result<ContentSums> {
         let mut hasher = ContentHasher::new(&[self.kinds.as_slice(), also.as_slice()].concat());
         while let Some(body) = &mut body {
-            let bytes = match timeout(IDLE_MAX, body.try_next()).await {
-                Ok(Ok(Some(bytes))) => bytes,
-                Ok(Ok(None)) => break,
-                Ok(Err(error)) => {
+            let bytes = match body.try_next().await {
+                Ok(Some(bytes)) => bytes,
+                Ok(None) => break,
+                Err(error) => {
                     tracing::debug!(%error, "a body broke off");
                     return Err(answer!(
                         IncompleteBody,
                         "the body broke off or its signature is wrong"
                     ));
                 }
-                Err(_) => return Err(answer!(RequestTimeout, "the client paused for a minute")),
             };
             hasher.update(&bytes);
             writer.write(&bytes).await.map_err(s3_error)?;

@@ -1,5 +1,7 @@
 //! What happens around s3s: trace ids, CORS, and the parts of requests and errors that it lacks.
 
+use std::time::Duration;
+
 use eggs_trace::TraceContext;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -19,7 +21,10 @@ use crate::cors::{CORS_SETTING, CorsRule, CrossOrigin};
 use crate::object_service::ObjectService;
 use crate::request_rules::parameters;
 use crate::s3_errors::ERROR_FIELD;
+use crate::timed_body::limit_pauses;
 
+/// How long a client may pause within a body.
+const PAUSE_MAX: Duration = Duration::from_secs(60);
 /// The query parameters of changes whose body is an XML document.
 const DOCUMENTS: [&str; 5] = ["acl", "cors", "delete", "tagging", "versioning"];
 /// The parameters of a presigned URL that stand for no header, without `x-amz-`.
@@ -60,7 +65,7 @@ impl Service<Request<Incoming>> for HttpService {
 
 impl HttpService {
     async fn answer(self, request: Request<Body>) -> Result<Response<Body>, HttpError> {
-        let (mut head, mut body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
         let permission = self.cross_origin(&head).await;
         let mut answer = if head.method == Method::OPTIONS {
             let answer = preflight(&head.headers, permission.is_some());
@@ -68,13 +73,16 @@ impl HttpService {
             answer.map_err(|error| HttpError::new(Box::new(error)))?
         } else {
             copy_parameters(head.uri.query(), &mut head.headers);
-            if has_document(&head) {
-                let document;
-                (document, body) = SentDocument::of(body);
-                head.extensions.insert(document);
-            }
             let has_attributes = parameters(head.uri.query()).any(|(name, _)| name == "attributes");
-            let answer = self.s3.call(Request::from_parts(head, body)).await?;
+            let serve = |mut body| {
+                if has_document(&head) {
+                    let document;
+                    (document, body) = SentDocument::of(body);
+                    head.extensions.insert(document);
+                }
+                self.s3.call(Request::from_parts(head, body))
+            };
+            let answer = limit_pauses(body, PAUSE_MAX, serve).await?;
             answer.map(|body| if has_attributes { unquote(body) } else { body })
         };
         // s3s sets the status for GET, but not for HEAD.

@@ -18,6 +18,7 @@ mod object_service;
 mod operations;
 mod request_rules;
 mod s3_errors;
+mod timed_body;
 mod translate;
 mod unsupported;
 

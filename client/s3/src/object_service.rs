@@ -1,7 +1,7 @@
 //! The operations that are served.
 
 use async_trait::async_trait;
-use eggs_object_store::{ObjectKey, ObjectTree};
+use eggs_object_store::{KeyListing, KeyWalk, ObjectKey, ObjectTree};
 use hyper::HeaderMap;
 use parking_lot::Mutex;
 use s3s::dto::{self, Owner};
@@ -37,14 +37,19 @@ impl ObjectService {
         Self { tree, gate }
     }
 
-    /// A bucket as an access key sees it. There is no way from a key to another tree than its own.
+    /// A bucket as an access key sees it.
     pub async fn bucket(&self, key_id: Option<&str>, name: &str) -> S3Result<ObjectTree> {
-        let name = match self.gate.keys().root(key_id)? {
+        let path = self.bucket_path(key_id, name)?;
+        self.tree.subtree(&path).await.map_err(bucket_error)
+    }
+
+    /// Where a bucket is. There is no way from an access key to another tree than its own.
+    fn bucket_path(&self, key_id: Option<&str>, name: &str) -> S3Result<ObjectKey> {
+        let path = match self.gate.keys().root(key_id)? {
             None => ObjectKey::new(name),
             Some(root) => ObjectKey::new(&format!("{root}/{name}")),
         };
-        let name = name.map_err(bucket_error)?;
-        self.tree.subtree(&name).await.map_err(bucket_error)
+        path.map_err(bucket_error)
     }
 
     /// Separates the fields of the operation from the rest of a request.
@@ -77,6 +82,19 @@ impl S3Call {
     pub async fn bucket(&self, name: &str, expected_owner: Option<String>) -> S3Result<ObjectTree> {
         self.check_owner(expected_owner)?;
         self.service.bucket(self.key_id.as_deref(), name).await
+    }
+
+    /// Begins a listing of the current objects in a bucket of the caller.
+    pub async fn list_bucket(
+        &self,
+        name: &str,
+        expected_owner: Option<String>,
+        listing: KeyListing<'_>,
+    ) -> S3Result<KeyWalk> {
+        self.check_owner(expected_owner)?;
+        let path = self.service.bucket_path(self.key_id.as_deref(), name)?;
+        let walk = self.service.tree.list_subtree(&path, listing).await;
+        walk.map_err(bucket_error)
     }
 
     /// An access key owns all buckets that it sees.

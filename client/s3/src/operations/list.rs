@@ -1,6 +1,6 @@
 //! Listing objects.
 
-use eggs_object_store::{KeyEntry, KeyListing, ObjectTree};
+use eggs_object_store::{KeyEntry, KeyListing, KeyWalk};
 use s3s::dto::{
     CommonPrefix, ListObjectsInput, ListObjectsOutput, ListObjectsV2Input, ListObjectsV2Output,
     Object, ObjectStorageClass, Owner,
@@ -37,12 +37,12 @@ impl S3Call {
             prefix,
             request_payer: _,
         } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
         let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
         let (prefix, marker) = (prefix.unwrap_or_default(), marker.unwrap_or_default());
         let delimiter = delimiter.filter(|text| !text.is_empty());
         let listing = listing_of(&prefix, &marker, &delimiter, max);
-        let page = list(&tree, listing, encoding, self.owner()).await?;
+        let walk = self.list_bucket(&bucket, expected_bucket_owner, listing);
+        let page = read_page(walk.await?, max, encoding, self.owner()).await?;
         Ok(ListObjectsOutput {
             name: Some(bucket),
             // Clients do not decode the prefix of this version of the request.
@@ -76,7 +76,6 @@ impl S3Call {
             request_payer: _,
             start_after,
         } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
         let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
         let after = match continuation_token.as_deref() {
             None | Some("") => start_after.clone().unwrap_or_default(),
@@ -86,7 +85,8 @@ impl S3Call {
         let delimiter = delimiter.filter(|text| !text.is_empty());
         let owner = self.owner().filter(|_| fetch_owner == Some(true));
         let listing = listing_of(&prefix, &after, &delimiter, max);
-        let page = list(&tree, listing, encoding, owner).await?;
+        let walk = self.list_bucket(&bucket, expected_bucket_owner, listing);
+        let page = read_page(walk.await?, max, encoding, owner).await?;
         Ok(ListObjectsV2Output {
             name: Some(bucket),
             prefix: Some(encoding.apply(prefix)),
@@ -127,16 +127,15 @@ pub(super) fn listing_of<'a>(
     }
 }
 
-async fn list(
-    tree: &ObjectTree,
-    listing: KeyListing<'_>,
+async fn read_page(
+    mut walk: KeyWalk,
+    max: i32,
     encoding: KeyEncoding,
     owner: Option<Owner>,
 ) -> S3Result<ListedPage> {
     let mut page = ListedPage::default();
-    let mut walk = tree.list(listing).await.map_err(s3_error)?;
     let mut last = None;
-    for left in (0..listing.wanted - 1).rev() {
+    for left in (0..max).rev() {
         let Some(entry) = walk.next().await.map_err(s3_error)? else {
             return Ok(page);
         };
