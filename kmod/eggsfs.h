@@ -44,8 +44,7 @@ struct eggsfs {
 	struct super_block *sb;
 	/* As mounted. */
 	char *registries[EGGS_REGISTRIES_MAX];
-	u64 root;
-	int helper; /* a descriptor of the process that mounts */
+	char *secret_file;
 };
 
 /* A file, a directory and so on; or one version of the content of a file, see versions.c. */

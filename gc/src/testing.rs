@@ -259,7 +259,6 @@ impl TestCluster {
         let policy = Policy::Snapshot(SnapshotPolicy {
             keep_ms,
             keep_versions,
-            versioned: false,
         });
         self.must(dir.shard(), SetPolicy { dir, policy });
     }

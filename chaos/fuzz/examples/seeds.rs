@@ -517,7 +517,8 @@ fn frames() -> Vec<Vec<u8>> {
     let hello = Hello {
         version_min: PROTOCOL_VERSION_MIN,
         version_max: PROTOCOL_VERSION,
-        founding: None,
+        role: PeerRole::Client,
+        nonce: [5; 16],
         program: "eggscli".into(),
     };
     let body = encode(&hello);

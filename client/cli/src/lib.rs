@@ -12,7 +12,6 @@ mod context;
 mod failure;
 mod format;
 mod host_cluster;
-mod kernel;
 mod known_registry;
 mod meta;
 mod output;

@@ -113,6 +113,7 @@ mod places;
 mod raw;
 mod read;
 mod read_from;
+mod renewal;
 mod reports;
 mod size;
 mod write;

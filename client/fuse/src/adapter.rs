@@ -398,10 +398,7 @@ impl Filesystem for FuseAdapter {
         lock_owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let mut request = MountRequest::of_file(MountOperation::Write, req, fh);
-        if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
-            request = request.for_opener(&self.fs.handles, fh);
-        }
+        let request = MountRequest::of_file(MountOperation::Write, req, fh);
         let caller = self.caller(req);
         let write = WriteRequest {
             handle: fh.0,
@@ -451,8 +448,7 @@ impl Filesystem for FuseAdapter {
         _flush: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Release, req, fh)
-            .for_opener(&self.fs.handles, fh);
+        let request = MountRequest::of_file(MountOperation::Release, req, fh);
         self.at_once(request, &[], |fs| async move {
             fs.release(fh.0).await;
             reply.ok();

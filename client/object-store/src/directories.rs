@@ -180,11 +180,9 @@ impl ObjectTree {
     async fn is_managed(&self, dir: InodeId) -> Result<bool, ClientError> {
         let origins = self.client.policy_origins(dir).await?;
         let quotas = self.client.quotas(dir).await?;
-        let policy = self.client.policies(dir).await?.snapshot;
         Ok(origins.values().any(|origin| *origin == dir)
             || quotas.iter().any(|one| one.quota.dir == dir)
-            || policy.versioned
-            || policy.keep_ms.is_none())
+            || self.client.policies(dir).await?.snapshot.keep_ms.is_none())
     }
 
     /// Returns true for an implicit directory without a record.

@@ -88,8 +88,7 @@ impl ClusterClient {
         targets.iter().map(|target| target.address).collect()
     }
 
-    /// Returns a new unique request id.
-    pub fn next_request_id(&self) -> RequestId {
+    pub(crate) fn next_request_id(&self) -> RequestId {
         RequestId {
             client: self.state.client,
             sequence: self.state.sequence.fetch_add(1, Ordering::Relaxed),

@@ -25,7 +25,7 @@ pub enum GroupError {
         /// The group or process.
         what: String,
     },
-    /// The cluster does not accept the credential of this process.
+    /// The cluster has another secret than this process.
     #[error("access denied: {cause}")]
     Unauthorized {
         /// The failure of the handshake.

@@ -44,8 +44,7 @@ kinds! {
     ReportReplicas Position
     ClaimLocation Reviews Reviewed
     LastKnown NoteRecovery LostProcesses
-    Data NoteData Clock Certificates ChangeCertificates
-    Dashboard
+    Data NoteData Clock
 }
 
 kinds! {
@@ -92,5 +91,5 @@ kinds! {
     NotFound Exists NotDirectory IsDirectory NotEmpty WrongShard BadCookie NotTransient Expired BadExtent
     BadProof NotCertified NoSpace Locked NeedsCoordinator Loop Forbidden Invalid Unsupported BadPolicy
     Changed NoSnapshot NoAttribute AttributesFull MetadataFull CrossDirectory TooManyLinks QuotaExceeded
-    Denied ShortensRetention RetentionLocked CrossesRetention
+    Denied
 }

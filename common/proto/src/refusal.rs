@@ -138,15 +138,6 @@ pub enum Refusal {
     /// The identity of the client has no right to this. It never goes through the log.
     #[error("{0}")]
     Denied(Box<AccessDenial>),
-    /// A client asked for a snapshot policy with a lower limit than the present one.
-    #[error("only an operator may shorten the retention of old versions")]
-    ShortensRetention,
-    /// A retention lock protects the content, or its own period.
-    #[error("a retention lock forbids this")]
-    RetentionLocked,
-    /// A rename or link would cross the border of a retention lock, or lead to less retention.
-    #[error("the other directory has a shorter retention or other retention locks")]
-    CrossesRetention,
 }
 
 /// A [`BadPolicy`] as it travels.
@@ -248,9 +239,6 @@ impl Refusal {
             | Self::CrossDirectory
             | Self::TooManyLinks
             | Self::QuotaExceeded
-            | Self::ShortensRetention
-            | Self::RetentionLocked
-            | Self::CrossesRetention
             // The audit log has it.
             | Self::Denied(_) => false,
         }
@@ -265,9 +253,7 @@ impl Refusal {
             Self::IsDirectory => errno::EISDIR,
             Self::NotEmpty => errno::ENOTEMPTY,
             Self::WrongShard | Self::NeedsCoordinator => errno::EPROTO,
-            Self::BadCookie | Self::Forbidden | Self::ShortensRetention | Self::RetentionLocked => {
-                errno::EPERM
-            }
+            Self::BadCookie | Self::Forbidden => errno::EPERM,
             Self::NotTransient => errno::EROFS,
             Self::Expired | Self::Changed => errno::ESTALE,
             Self::BadExtent(_) | Self::BadProof { .. } | Self::NotCertified => errno::EIO,
@@ -277,7 +263,7 @@ impl Refusal {
             Self::Unsupported => errno::EOPNOTSUPP,
             Self::NoAttribute => errno::ENODATA,
             Self::AttributesFull | Self::MetadataFull => errno::ENOSPC,
-            Self::CrossDirectory | Self::CrossesRetention => errno::EXDEV,
+            Self::CrossDirectory => errno::EXDEV,
             Self::TooManyLinks => errno::EMLINK,
             Self::QuotaExceeded => errno::EDQUOT,
             Self::Denied(_) => errno::EACCES,

@@ -15,10 +15,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_machine::{Command, CommandHeader};
+use eggs_proto::hello::Secret;
 use eggs_proto::{GroupId, MessageKind, NodeId, ProcessRole, Time};
 use eggs_raft::{GroupSpec, Node, NodeConfig, RpcTransport, Timing};
 use eggs_rpc::{
-    Answer, Client, ClientLimits, Handler, Peer, Reply, Request, Server, ServerLimits, test_cluster,
+    Answer, Client, ClientLimits, Credentials, Handler, Peer, Reply, Request, Server, ServerLimits,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -95,15 +96,16 @@ async fn serve(arguments: Arguments, index: u32) -> Result<()> {
     let shell = Arc::new(Shell {
         node: tokio::sync::OnceCell::new(),
     });
+    let secret = || Secret::new([1; 32]);
     let server = Server::bind(
         address(&arguments, index),
-        test_cluster::named("shard0"),
+        Credentials::server(secret()),
         ServerLimits::default(),
         Arc::clone(&shell),
     )?;
     tokio::spawn(server.run(CancellationToken::new()));
     let client = Client::new(
-        test_cluster::named("shard0"),
+        Credentials::server(secret()),
         "shards",
         ClientLimits::default(),
     );
@@ -217,7 +219,12 @@ async fn load(client: &Client, arguments: &Arguments, tasks: usize, groups: u16)
 }
 
 async fn measure(arguments: Arguments) -> Result<()> {
-    let client = Client::new(test_cluster::operator(), "measure", ClientLimits::default());
+    let secret = Secret::new([1; 32]);
+    let client = Client::new(
+        Credentials::server(secret),
+        "measure",
+        ClientLimits::default(),
+    );
     let mut nodes = Vec::new();
     for index in 0..NODES {
         nodes.push(spawn(&arguments, index)?);

@@ -111,7 +111,6 @@ impl ProcessParts {
         } else {
             ClusterClient::new(rpc, registry)
         };
-        cluster.keep_credentials();
         Ok(Self {
             host: ReplicaHost {
                 directory,
@@ -145,7 +144,8 @@ impl ProcessParts {
         let router = program.router.clone();
         let server = Server::bind(self.config.listen, credentials, limits, router)
             .context("choose another address with --listen, or stop what uses this one")?
-            .metered(self.meter.clone());
+            .metered(self.meter.clone())
+            .encrypting(self.config.encryption);
         let http = match self.config.http {
             Some(address) => Some(
                 http::HttpServer::bind(address)
@@ -239,7 +239,7 @@ impl ProcessParts {
                 }
             }
             Err(error) => {
-                self.health.set_dead();
+                self.health.set_dead(error.to_string());
                 self.host.give_up_rotten_store(&error.to_string());
                 tracing::error!(%error, node = %node.id(), "fault");
             }

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use eggs_cluster::ClusterClient;
 use eggs_cluster::access::AuditLog;
 use eggs_host::RecoveryAgent;
+use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
@@ -68,7 +69,7 @@ impl<S: MessageService> RequestRouter<S> {
             return self.service.serve(node, peer, request).await;
         }
         match request.kind {
-            kind if !peer.holder().may_send(kind, node.id().role()) => {
+            MessageKind::Raft | MessageKind::Meta if peer.role != PeerRole::Server => {
                 let error = CallError::Forbidden;
                 self.service.audit().denied(peer, "Meta", &error);
                 peer.complain(&error);
@@ -92,7 +93,6 @@ impl<S: MessageService> RequestRouter<S> {
             | MessageKind::Shard
             | MessageKind::Cdc
             | MessageKind::Block
-            | MessageKind::Authority
             | MessageKind::Registry => refuse(CallError::NotHosted),
             MessageKind::Unknown => refuse(Refusal::Unsupported.into()),
         }

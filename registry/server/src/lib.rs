@@ -14,11 +14,9 @@ const _: () = assert!(!eggs_raft::SIMULATED);
 
 mod activity_reports;
 mod administrative;
-mod authority;
 mod chronicle;
 mod clock_reports;
 mod config;
-mod dashboard_access;
 mod data_news;
 mod disk_latencies;
 mod error;
@@ -31,7 +29,6 @@ mod leader_forwarding;
 mod locations;
 mod members;
 mod observer;
-mod permissions;
 mod queries;
 mod rate_shares;
 mod remedies;
@@ -44,6 +41,6 @@ mod staleness;
 mod status;
 mod work_reports;
 
-pub use config::{Beginning, Config, DashboardMode};
+pub use config::{Beginning, Config};
 pub use error::RunError;
 pub use run::{Registry, Running, run, start};

@@ -47,14 +47,6 @@ pub(crate) async fn identities(replica: &Replica, deadline: Instant) -> Registry
     .await
 }
 
-/// The certificates in use, and the revocations.
-pub(crate) async fn certificates(replica: &Replica, deadline: Instant) -> RegistryOutcome {
-    linearizable(replica, deadline, |store| {
-        eggs_registry_state::certificates(store).map(RegistryReply::Certificates)
-    })
-    .await
-}
-
 /// The health findings.
 pub(crate) async fn cluster_health(replica: &Replica, deadline: Instant) -> RegistryOutcome {
     linearizable(replica, deadline, |store| {
@@ -146,7 +138,7 @@ async fn with_settings(
     .await
 }
 
-pub(crate) async fn linearizable(
+async fn linearizable(
     replica: &Replica,
     deadline: Instant,
     read: impl FnOnce(&dyn StoreRead) -> Result<RegistryReply, Fault>,

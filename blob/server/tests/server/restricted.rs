@@ -4,9 +4,9 @@ use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::{
     AccessRight, Checksum, ClientIdentity, IdentityRoot, InodeId, MacTag, RenewalRule, Time,
 };
-use eggs_rpc::{Client, ClientLimits, test_cluster};
+use eggs_rpc::{Client, ClientLimits, Credentials, IdentityCredential};
 
-use crate::support::{BLOCK, Fixture, fixture};
+use crate::support::{BLOCK, Fixture, fixture, secret};
 
 fn thief() -> Client {
     let identity = ClientIdentity {
@@ -21,7 +21,12 @@ fn thief() -> Client {
         renewal: RenewalRule::ByOperator,
         expires: Time(u64::MAX),
     };
-    let credentials = test_cluster::restricted(identity);
+    let credential = IdentityCredential {
+        secret: secret().derive_identity(&identity),
+        root_names: vec!["root".into()],
+        identity,
+    };
+    let credentials = Credentials::restricted(credential);
     Client::new(credentials, "thief", ClientLimits::default())
 }
 

@@ -36,7 +36,9 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
     assert!(!cluster.block_files()?.is_empty());
     let before = cluster.blocks()?.len();
 
-    cluster.operate("policy set / snapshot --keep 1h")?;
+    cluster
+        .cli(&["policy", "set", "/", "snapshot", "--keep", "1h"])?
+        .ok()?;
     fs::remove_dir_all(&tree).context("remove the tree")?;
     assert!(!tree.exists());
     assert_eq!(
@@ -45,7 +47,9 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
         "blocks went although snapshots are kept"
     );
 
-    cluster.operate("policy set / snapshot --keep 2s")?;
+    cluster
+        .cli(&["policy", "set", "/", "snapshot", "--keep", "2s"])?
+        .ok()?;
     until("all blocks are gone", BOUND, || {
         cluster.block_files().is_ok_and(|files| files.is_empty())
     })?;

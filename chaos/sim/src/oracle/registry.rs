@@ -117,7 +117,6 @@ impl World {
             | RegistryCommand::NoteSchemes { .. }
             | RegistryCommand::ReplaceSchemes { .. }
             | RegistryCommand::NoteData(_)
-            | RegistryCommand::ChangeGrants(_)
             | RegistryCommand::NoteMetricsAddress { .. }
             | RegistryCommand::Describe { .. }
             | RegistryCommand::NoteActivity(_)
@@ -126,7 +125,6 @@ impl World {
             | RegistryCommand::RaiseLevel { .. }
             | RegistryCommand::NameSuccessor { .. }
             | RegistryCommand::IssueIdentity(_)
-            | RegistryCommand::ChangeCertificates(_)
             | RegistryCommand::RenewIdentity { .. }
             | RegistryCommand::ChangeSetting(_)
             | RegistryCommand::RevokeIdentity { .. }

@@ -1,11 +1,12 @@
 //! Requests to a block service.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{BlockId, BlockServiceId, Checksum, MessageKind, decode, encode};
-use eggs_rpc::{Payload, RpcError, Target};
+use eggs_rpc::{Payload, RpcError};
 use eggs_trace::fallible_step;
 
 use super::BLOCK_ATTEMPT;
@@ -38,11 +39,11 @@ impl Inner {
         timeout: Duration,
     ) -> Result<(BlockReply, Bytes), ClientError> {
         let asking = async {
-            let target = self.target_of(service)?;
+            let address = self.address_of(service)?;
             let body = Bytes::from(encode(request));
             let rpc = self.cluster.rpc();
             let reply = rpc
-                .call(target, MessageKind::Block, timeout, body, payload)
+                .call(address, MessageKind::Block, timeout, body, payload)
                 .await
                 .map_err(|error| self.record_failure(service, &error))?;
             let answer = self.decode_reply(service, &reply.body)?;
@@ -60,11 +61,11 @@ impl Inner {
         timeout: Duration,
     ) -> Result<(BlockReply, Option<Vec<BytesMut>>), ClientError> {
         let asking = async {
-            let target = self.target_of(service)?;
+            let address = self.address_of(service)?;
             let body = Bytes::from(encode(request));
             let rpc = self.cluster.rpc();
             let filled = rpc
-                .call_into(target, MessageKind::Block, timeout, body, parts)
+                .call_into(address, MessageKind::Block, timeout, body, parts)
                 .await
                 .map_err(|error| self.record_failure(service, &error))?;
             let answer = self.decode_reply(service, &filled.body)?;
@@ -98,15 +99,11 @@ impl Inner {
         }
     }
 
-    fn target_of(&self, service: BlockServiceId) -> Result<Target, ClientError> {
+    fn address_of(&self, service: BlockServiceId) -> Result<SocketAddr, ClientError> {
         self.cluster.touch();
         let node = self.cluster.map().service(service).map(|info| info.node);
         let address = node.and_then(|node| self.cluster.address(node));
-        let target = address.map(|address| Target {
-            address,
-            process: node,
-        });
-        target.ok_or_else(|| {
+        address.ok_or_else(|| {
             self.cluster.refresh_soon();
             ClientError::UnknownService(service)
         })

@@ -4,7 +4,6 @@
 //! retired ones stay. `tests/golden/` pins the bytes.
 
 pub mod audit;
-pub mod authority;
 pub mod block;
 pub mod cdc;
 pub mod meta;

@@ -6,11 +6,9 @@ mod common;
 
 mod breakage;
 mod calls;
-mod certificates;
 mod encrypted;
 mod foundings;
 mod hostile;
 mod identities;
 mod inline_requests;
-mod stalling;
 mod traces;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_meta_server::{InitialMembership, RunningServer, ServerConfig, start_cdc, start_shard};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, EntryName};
+use eggs_proto::hello::Secret;
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
@@ -18,7 +19,8 @@ use eggs_proto::{
 };
 use eggs_raft::Timing;
 use eggs_rpc::{
-    Answer, Bulk, Client, ClientLimits, Handler, Peer, Request, Server, ServerLimits, test_cluster,
+    Answer, Bulk, Client, ClientLimits, Credentials, Encryption, Handler, IdentityCredential, Peer,
+    Request, Server, ServerLimits,
 };
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -35,6 +37,7 @@ pub const ATTRIBUTES: NewAttributes = NewAttributes {
 };
 /// The client in the ids of all changes.
 pub const CLIENT: u64 = 4711;
+const SECRET: Secret = Secret::new([9; 32]);
 /// Enough for a busy machine; reached only by failures.
 pub const LONG: Duration = Duration::from_secs(60);
 
@@ -68,7 +71,6 @@ impl FakeRegistry {
 impl Handler for FakeRegistry {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
         let answer: CallResult<RegistryReply> = match decode(&request.body) {
-            _ if request.kind == MessageKind::Authority => Err(CallError::NotHosted),
             Ok(RegistryRequest::Map { known }) => {
                 let mut served = self.map.lock();
                 if known == Some(served.map.epoch) {
@@ -130,7 +132,7 @@ impl Cluster {
             known_to: BTreeSet::new(),
         }));
         let registry = serve_registry(map.clone());
-        let credentials = test_cluster::named("client");
+        let credentials = Credentials::client(SECRET.derive_client());
         let mut cluster = Self {
             dir: tempfile::tempdir().unwrap(),
             shards: of_shards,
@@ -147,7 +149,12 @@ impl Cluster {
 
     /// A client with the credential of an identity.
     pub fn restricted(identity: ClientIdentity) -> Client {
-        let credentials = test_cluster::restricted(identity);
+        let credential = IdentityCredential {
+            secret: SECRET.derive_identity(&identity),
+            root_names: vec!["root".into(); identity.roots.len()],
+            identity,
+        };
+        let credentials = Credentials::restricted(credential);
         Client::new(credentials, "restricted", ClientLimits::default())
     }
 
@@ -202,7 +209,8 @@ impl Cluster {
             beginning: InitialMembership::Founder,
             rebuild_empty_after: None,
             registry: vec![self.registry],
-            credentials: test_cluster::named(node),
+            credentials: Credentials::server(SECRET),
+            encryption: Encryption::default(),
             http: None,
             block_cache_bytes: 8 << 20,
             check_ms: 300_000,
@@ -383,7 +391,7 @@ fn serve_registry(map: SharedMap) -> SocketAddr {
     let claims = Mutex::default();
     let handler = Arc::new(FakeRegistry { map, claims });
     let address = "127.0.0.1:0".parse().unwrap();
-    let credentials = test_cluster::named("shuckle0");
+    let credentials = Credentials::server(SECRET);
     let server = Server::bind(address, credentials, ServerLimits::default(), handler).unwrap();
     let address = server.local_addr();
     tokio::spawn(server.run(CancellationToken::new()));

@@ -8,7 +8,6 @@ mod copies;
 mod data;
 mod events;
 mod golden;
-mod grants;
 mod health;
 mod health_page;
 mod identities;

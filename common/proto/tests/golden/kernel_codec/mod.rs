@@ -7,6 +7,7 @@ use std::path::Path;
 
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
+use eggs_proto::hello::{Challenge, Hello, PeerRole};
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::shard::*;
 use eggs_proto::*;
@@ -17,12 +18,10 @@ use c_source::{CSource, CodecUse};
 
 /// The messages that the kernel client sends, each with the variants that it uses.
 const SENT: &[(&str, &str)] = &[
+    ("Hello", ""),
     ("RegistryRequest", "Map"),
-    ("BlockRequest", "Read ReadKnown Write"),
-    (
-        "ShardRequest",
-        "Query Change AwaitRecall QueryPlaced ChangePlaced",
-    ),
+    ("BlockRequest", "Read Write"),
+    ("ShardRequest", "Query Change AwaitRecall"),
     ("ShardCall", ""),
     (
         "ShardQuery",
@@ -43,6 +42,7 @@ const SENT: &[(&str, &str)] = &[
 
 /// The messages that it receives. Other variants do not decode.
 const RECEIVED: &[(&str, &str)] = &[
+    ("Challenge", ""),
     ("RegistryReply", "Map"),
     ("BlockReply", "Written Pages"),
     (
@@ -75,11 +75,11 @@ fn the_kernel_codec_is_current() {
         )*};
     }
     trace! {
-        FilePlace Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
+        PeerRole Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
         EditPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
         ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
-        RegistryReply CallError
+        RegistryReply CallError Hello Challenge
     }
     let registry = tracer.registry_unchecked();
     let mut source = CSource::new(&registry, &traced);
