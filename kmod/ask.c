@@ -14,6 +14,7 @@
 
 #define ATTEMPT_MS 5000 /* for the answer of one replica */
 #define PATIENCE_MS 30000 /* for the answer of any */
+#define HEAD_BYTES_MAX (48 + EGGS_NAME_BYTES_MAX)
 
 /* What one question has in mind while it goes from replica to replica. */
 struct quest {
@@ -23,6 +24,7 @@ struct quest {
 	unsigned int aborted;
 	unsigned int attempt;
 	u64 node; /* to be asked next, 0 if unknown */
+	u64 refuser; /* the last process with which the handshake was refused, or 0 */
 	struct eggs_outcome outcome;
 };
 
@@ -71,6 +73,14 @@ static int ask_node(struct quest *quest, const struct eggs_map *map,
 	if (!err) {
 		eggs_reader_init(r, (*call)->answer, (*call)->answer_len);
 		err = eggs_get_result(r, outcome);
+	} else if (err == -EACCES) {
+		/* One refusal may come from a stranger at an old address. */
+		if (map->groups[quest->group].count == 1 ||
+		    (quest->refuser && quest->refuser != quest->node))
+			outcome->elsewhere = false;
+		quest->refuser = quest->node;
+	} else if (err == -ENOTCONN) {
+		outcome->elsewhere = false; /* the helper is gone */
 	}
 	if (err)
 		eggs_call_end(*call);
@@ -118,26 +128,33 @@ static int ask(struct quest *quest, const struct eggs_message *message, struct e
 	}
 }
 
-void eggs_question_begin(struct eggs_question *question, u64 inode)
+int eggs_ask_shard(struct eggs_cluster *cluster, u8 shard, const struct eggs_message *message,
+		   struct eggs_call **call, struct eggs_reader *r)
 {
-	eggs_question_init(question);
-	eggs_put_shard_call(&question->w, eggs_inode_shard(inode));
+	struct quest quest;
+	int err;
+
+	begin(&quest, cluster, shard);
+	do {
+		err = ask(&quest, message, call, r);
+	} while (quest.outcome.elsewhere && err != -EINTR);
+	return err;
 }
 
 int eggs_ask(struct eggs_cluster *cluster, u64 inode, const struct eggs_question *question,
 	     struct eggs_call **call, struct eggs_reader *r)
 {
 	struct eggs_message message = eggs_message_of(EGGS_KIND_SHARD, question);
-	struct quest quest;
-	int err;
+	u8 bytes[HEAD_BYTES_MAX];
+	struct eggs_writer head;
 
 	if (question->w.bad)
 		return -EINVAL;
-	begin(&quest, cluster, eggs_inode_shard(inode));
-	do {
-		err = ask(&quest, &message, call, r);
-	} while (quest.outcome.elsewhere && err != -EINTR);
-	return err;
+	eggs_writer_init(&head, bytes, sizeof(bytes));
+	eggs_put_placed_head(&head, cluster, inode, NULL);
+	message.head = bytes;
+	message.head_len = head.len;
+	return eggs_ask_shard(cluster, eggs_inode_shard(inode), &message, call, r);
 }
 
 struct eggs_change *eggs_change_new(size_t more)
@@ -160,7 +177,7 @@ void eggs_change_end(struct eggs_change *change)
 	kvfree(change);
 }
 
-static int run(struct eggs_cluster *cluster, u32 group, struct eggs_change *change)
+static int run(struct eggs_cluster *cluster, u32 group, u64 inode, struct eggs_change *change)
 {
 	bool is_shard = group != EGGS_GROUP_COORDINATOR;
 	struct eggs_message message = {
@@ -170,20 +187,21 @@ static int run(struct eggs_cluster *cluster, u32 group, struct eggs_change *chan
 	};
 	struct eggs_writer head;
 	struct quest quest;
-	u8 bytes[32];
+	u8 bytes[HEAD_BYTES_MAX];
 	int err;
 
 	if (change->w.bad)
 		return -EINVAL;
 	begin(&quest, cluster, group);
 	do {
-		u64 number = atomic64_inc_return(&cluster->changes);
+		struct wire_request_id id = { .client = cluster->client,
+					      .sequence = atomic64_inc_return(&cluster->changes) };
 
 		eggs_writer_init(&head, bytes, sizeof(bytes));
 		if (is_shard)
-			eggs_put_change_head(&head, group, cluster->client, number);
+			eggs_put_placed_head(&head, cluster, inode, &id);
 		else
-			eggs_put_transaction_head(&head, cluster->client, number);
+			eggs_put_transaction_head(&head, id.client, id.sequence);
 		message.head = bytes;
 		message.head_len = head.len;
 		err = ask(&quest, &message, &change->call, &change->r);
@@ -197,12 +215,12 @@ static int run(struct eggs_cluster *cluster, u32 group, struct eggs_change *chan
 
 int eggs_change_shard(struct eggs_cluster *cluster, u64 inode, struct eggs_change *change)
 {
-	return run(cluster, eggs_inode_shard(inode), change);
+	return run(cluster, eggs_inode_shard(inode), inode, change);
 }
 
 int eggs_change_shards(struct eggs_cluster *cluster, struct eggs_change *change)
 {
-	return run(cluster, EGGS_GROUP_COORDINATOR, change);
+	return run(cluster, EGGS_GROUP_COORDINATOR, 0, change);
 }
 
 int eggs_change_done(struct eggs_cluster *cluster, u64 inode, struct eggs_change *change)

@@ -137,7 +137,7 @@ static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last
 {
 	const struct eggs_block *block = &part->extent->blocks[index];
 	unsigned int timeout_ms = part->is_patient ? PATIENT_MS : USUAL_MS;
-	struct sockaddr_storage address;
+	const struct eggs_map_node *node;
 	struct eggs_question question;
 	struct eggs_message message;
 	struct eggs_call *call;
@@ -145,19 +145,23 @@ static bool begin(struct part *part, u8 index, struct piece *piece, bool is_last
 
 	piece->call = NULL;
 	piece->is_good = false;
-	if (!block->stored ||
-	    !eggs_find_service(part->cluster, part->map, block->service, &address, &is_good))
+	node = eggs_find_service(part->cluster, part->map, block->service, &is_good);
+	if (!block->stored || !node)
 		return false;
 	if (!is_good && !is_last_resort)
 		return false;
 	eggs_question_init(&question);
-	eggs_put_read(&question.w, block->service, block->block, piece->first,
-		      piece->end - piece->first);
+	if (part->cluster->is_restricted)
+		eggs_put_read_known(&question.w, block, piece->first, piece->end - piece->first);
+	else
+		eggs_put_read(&question.w, block->service, block->block, piece->first,
+			      piece->end - piece->first);
 	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
+	message.process = node->node;
 	message.pages = piece->end - piece->first;
 	if (index < part->extent->data && piece == &part->wanted[index])
 		message.targets = cache_pages(part, index);
-	call = eggs_call_start(&part->cluster->transport, &address, &message, timeout_ms);
+	call = eggs_call_start(&part->cluster->transport, &node->address, &message, timeout_ms);
 	kfree(message.targets);
 	if (IS_ERR(call))
 		return false;

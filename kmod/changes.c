@@ -27,17 +27,6 @@ static struct wire_option_new_time new_time(enum eggs_time set, s64 time)
 	};
 }
 
-void eggs_put_change_head(struct eggs_writer *w, u8 shard, u64 client, u64 sequence)
-{
-	struct wire_shard_call call = {
-		.shard = shard,
-		.request.kind = wire_shard_request_is_change,
-		.request.change.id = { .client = client, .sequence = sequence },
-	};
-
-	wire_put_shard_call(w, &call);
-}
-
 void eggs_put_transaction_head(struct eggs_writer *w, u64 client, u64 sequence)
 {
 	EGGS_PUT(w, cdc_request, run, .id = { .client = client, .sequence = sequence });

@@ -166,7 +166,6 @@ struct eggs_policies {
 	u32 inline_bytes_max;
 };
 
-void eggs_put_change_head(struct eggs_writer *w, u8 shard, u64 client, u64 sequence);
 void eggs_put_transaction_head(struct eggs_writer *w, u64 client, u64 sequence);
 
 void eggs_put_make_directory(struct eggs_writer *w, const struct eggs_name *name,

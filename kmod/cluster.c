@@ -8,6 +8,8 @@
 #include "cluster.h"
 
 #define MAP_MS 3000 /* for the answer of one registry process */
+/* The first connection of a host may wait while the kernel loads its ciphers. */
+#define FIRST_MAP_ATTEMPTS 5
 #define SUSPICION_MS 10000
 #define MAP_AGE_MS 10000
 
@@ -318,46 +320,50 @@ void eggs_suspect_service(struct eggs_cluster *cluster, u64 service)
 	spin_unlock(&cluster->lock);
 }
 
-bool eggs_find_service(struct eggs_cluster *cluster, const struct eggs_map *map, u64 service,
-		       struct sockaddr_storage *address, bool *is_good)
+const struct eggs_map_node *eggs_find_service(struct eggs_cluster *cluster,
+					      const struct eggs_map *map, u64 service,
+					      bool *is_good)
 {
 	u32 low = 0, high = map->service_count;
 
 	while (low < high) {
 		u32 middle = low + (high - low) / 2;
 		const struct eggs_map_service *found = &map->services[middle];
-		const struct eggs_map_node *node;
 
 		if (found->service < service) {
 			low = middle + 1;
 		} else if (found->service > service) {
 			high = middle;
 		} else {
-			node = eggs_find_node(map, found->node);
-			if (!node)
-				return false;
-			*address = node->address;
 			*is_good = found->takes_reads && !is_suspected(cluster, service);
-			return true;
+			return eggs_find_node(map, found->node);
 		}
 	}
-	return false;
+	return NULL;
 }
 
-int eggs_cluster_init(struct eggs_cluster *cluster, struct net *net, const u8 *secret)
+int eggs_cluster_init(struct eggs_cluster *cluster, struct net *net, unsigned int helper)
 {
 	int err;
 
 	mutex_init(&cluster->refresh);
 	spin_lock_init(&cluster->lock);
+	eggs_places_init(&cluster->places);
 	get_random_bytes(&cluster->client, sizeof(cluster->client));
 	INIT_WORK(&cluster->refresh_later, refresh_now);
-	err = eggs_transport_init(&cluster->transport, net, secret);
-	return err ? err : eggs_map_refresh(cluster, 0);
+	err = eggs_transport_init(&cluster->transport, net, helper);
+	if (err)
+		return err;
+	for (unsigned int attempt = 1;; attempt++) {
+		err = eggs_map_refresh(cluster, 0);
+		if (err != -ETIMEDOUT || attempt == FIRST_MAP_ATTEMPTS)
+			return err;
+	}
 }
 
 void eggs_cluster_destroy(struct eggs_cluster *cluster)
 {
 	eggs_transport_destroy(&cluster->transport);
+	eggs_places_destroy(&cluster->places);
 	eggs_map_put(cluster->map);
 }

@@ -3,6 +3,7 @@
 #ifndef EGGSFS_CLUSTER_H
 #define EGGSFS_CLUSTER_H
 
+#include <linux/hashtable.h>
 #include <linux/kref.h>
 #include <linux/mutex.h>
 #include <linux/spinlock.h>
@@ -44,10 +45,19 @@ struct eggs_suspect {
 
 #define EGGS_SUSPECTS_MAX 32
 
+struct eggs_places {
+	spinlock_t lock; /* guards all below */
+	DECLARE_HASHTABLE(table, 12);
+	struct list_head used; /* the most recent one first */
+	unsigned int count;
+};
+
 struct eggs_cluster {
 	struct eggs_transport transport;
 	struct sockaddr_storage registries[EGGS_REGISTRIES_MAX];
 	unsigned int registry_count;
+	bool is_restricted; /* the credential is that of an identity */
+	struct eggs_places places;
 
 	struct mutex refresh; /* held while a new map is fetched */
 	spinlock_t lock; /* guards the three below */
@@ -66,7 +76,7 @@ int eggs_parse_address(struct net *net, const char *text, size_t len,
 		       struct sockaddr_storage *address);
 
 /* Fetches the first map. */
-int eggs_cluster_init(struct eggs_cluster *cluster, struct net *net, const u8 *secret);
+int eggs_cluster_init(struct eggs_cluster *cluster, struct net *net, unsigned int helper);
 void eggs_cluster_destroy(struct eggs_cluster *cluster);
 
 struct eggs_map *eggs_map_get(struct eggs_cluster *cluster);
@@ -78,25 +88,40 @@ void eggs_map_refresh_later(struct eggs_cluster *cluster);
 /* Questions that wait for a shard fail within seconds. */
 void eggs_abort(struct eggs_cluster *cluster);
 
-/* Where a block service is, and whether it should be asked first. */
-bool eggs_find_service(struct eggs_cluster *cluster, const struct eggs_map *map, u64 service,
-		       struct sockaddr_storage *address, bool *is_good);
+/* The process of a block service or NULL, and whether it should be asked first. */
+const struct eggs_map_node *eggs_find_service(struct eggs_cluster *cluster,
+					      const struct eggs_map *map, u64 service,
+					      bool *is_good);
 void eggs_suspect_service(struct eggs_cluster *cluster, u64 service);
 /* All that are suspected. */
 void eggs_suspects(struct eggs_cluster *cluster, struct eggs_services *services);
 
 const struct eggs_map_node *eggs_find_node(const struct eggs_map *map, u64 node);
 
+/* places.c. Without memory a place is not noted, and the shard may then refuse the file. */
+
+void eggs_places_init(struct eggs_places *places);
+void eggs_places_destroy(struct eggs_places *places);
+void eggs_note_name(struct eggs_cluster *cluster, u64 file, const struct eggs_name *name);
+/* The same, unless the dentry shows that the shard knows the directory. */
+void eggs_note_dentry(struct eggs_cluster *cluster, const struct eggs_dentry *dentry,
+		      const struct eggs_name *name);
+void eggs_note_writer(struct eggs_cluster *cluster, const struct eggs_transient *transient);
+/* Calls eggs_put_shard_head with the shard and the place of an inode. */
+void eggs_put_placed_head(struct eggs_writer *w, struct eggs_cluster *cluster, u64 inode,
+			  const struct wire_request_id *id);
+
 /* ask.c */
 
-/* Begins a question to the shard of an inode. */
-void eggs_question_begin(struct eggs_question *question, u64 inode);
 /*
  * Asks the leader of the shard, whichever process that is by now. If 0 is returned, the answer is
  * read from @r, and *@call is to be ended afterwards.
  */
 int eggs_ask(struct eggs_cluster *cluster, u64 inode, const struct eggs_question *question,
 	     struct eggs_call **call, struct eggs_reader *r);
+/* The same for a whole message, which need not be a query. */
+int eggs_ask_shard(struct eggs_cluster *cluster, u8 shard, const struct eggs_message *message,
+		   struct eggs_call **call, struct eggs_reader *r);
 
 /*
  * A change. It is done once, however often it had to be asked for. After an error, @refusal says

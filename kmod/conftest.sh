@@ -109,13 +109,6 @@ differs SET_DEFAULT_D_OP <<-C
 	#include <linux/fs.h>
 	void f(struct super_block *sb) { sb->s_d_op = NULL; }
 C
-differs SOCKADDR_UNSIZED <<-C
-	#include <linux/net.h>
-	int f(struct socket *socket, struct sockaddr_unsized *address) { return kernel_connect(socket, address, 0, 0); }
-	// before
-	#include <linux/net.h>
-	int f(struct socket *socket, struct sockaddr *address) { return kernel_connect(socket, address, 0, 0); }
-C
 differs LINUX_UNALIGNED <<-C
 	#include <linux/unaligned.h>
 	u32 f(void *from) { return get_unaligned_le32(from); }
@@ -132,13 +125,6 @@ differs LOCK_CORE <<-C
 	#include <linux/filelock.h>
 	#endif
 	int f(struct file_lock *lock) { return lock->fl_type; }
-C
-differs LINUX_HEX <<-C
-	#include <linux/hex.h>
-	int f(u8 *to, const char *from) { return hex2bin(to, from, 1); }
-	// before
-	#include <linux/kernel.h>
-	int f(u8 *to, const char *from) { return hex2bin(to, from, 1); }
 C
 
 # Warnings are errors: to some compilers a wrong type is no more than that.

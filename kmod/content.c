@@ -58,6 +58,7 @@ int eggsfs_content_reserve(struct eggsfs_content *content)
 	eggs_change_end(change);
 	if (err)
 		return err;
+	eggs_note_writer(&content->fs->cluster, &transient);
 	kept = eggsfs_private_version(content->fs->sb, &transient, 0);
 	if (IS_ERR(kept)) {
 		scrap(content->fs, &transient);

@@ -47,7 +47,7 @@ static int fetch_page(struct inode *dir, struct listing *listing)
 			      time_after_eq(READ_ONCE(eggsfs_inode_of(dir)->wanted), listing->taken);
 	listing->taken = jiffies;
 	listing->changes = eggsfs_changes(dir->i_sb);
-	eggs_question_begin(&question, dir->i_ino);
+	eggs_question_init(&question);
 	eggs_put_list(&question.w, dir->i_ino, &listing->cursor, ENTRIES_AT_ONCE);
 	err = eggs_ask(&eggsfs_of(dir->i_sb)->cluster, dir->i_ino, &question, &listing->call,
 		       &listing->r);
@@ -84,6 +84,7 @@ static unsigned int type_of(const struct eggs_dentry *dentry)
 static void enter(struct dentry *dir, const struct listing *listing, const struct eggs_entry *entry)
 {
 	struct qstr name = QSTR_INIT(entry->name, entry->name_len);
+	struct eggs_name place = eggsfs_name(d_inode(dir), &name);
 	const struct wire_attributes *attributes = &entry->dentry.attributes;
 	DECLARE_WAIT_QUEUE_HEAD_ONSTACK(queue);
 	struct dentry *dentry, *other = NULL;
@@ -93,6 +94,7 @@ static void enter(struct dentry *dir, const struct listing *listing, const struc
 	    !eggsfs_is_fresh(listing->taken) ||
 	    eggsfs_changes(dir->d_sb) != listing->changes)
 		return;
+	eggs_note_dentry(&eggsfs_of(dir->d_sb)->cluster, &entry->dentry, &place);
 	name.hash = full_name_hash(dir, name.name, name.len);
 	dentry = d_lookup(dir, &name);
 	if (!dentry)

@@ -44,7 +44,8 @@ struct eggsfs {
 	struct super_block *sb;
 	/* As mounted. */
 	char *registries[EGGS_REGISTRIES_MAX];
-	char *secret_file;
+	u64 root;
+	int helper; /* a descriptor of the process that mounts */
 };
 
 /* A file, a directory and so on; or one version of the content of a file, see versions.c. */

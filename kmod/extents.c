@@ -160,7 +160,7 @@ struct eggsfs_extent *eggsfs_find_extent(struct inode *inode, u64 pos)
 
 	if (extent)
 		return extent;
-	eggs_question_begin(&question, file);
+	eggs_question_init(&question);
 	eggs_put_extents(&question.w, file, pos, ASK_AT_ONCE, known->cookie, known->version);
 	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, file, &question, &call, &r);
 	if (err)

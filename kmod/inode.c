@@ -80,7 +80,7 @@ static int ask_attributes(struct super_block *sb, u64 number, struct wire_attrib
 	struct eggs_reader r;
 	int err;
 
-	eggs_question_begin(&question, number);
+	eggs_question_init(&question);
 	eggs_put_stat(&question.w, number);
 	err = eggs_ask(&eggsfs_of(sb)->cluster, number, &question, &call, &r);
 	if (err)
@@ -161,13 +161,15 @@ int eggsfs_ask_name(struct eggsfs *fs, const struct eggs_name *name, struct eggs
 
 	if (name->len > EGGS_NAME_BYTES_MAX)
 		return -ENAMETOOLONG;
-	eggs_question_begin(&question, name->dir);
+	eggs_question_init(&question);
 	eggs_put_lookup(&question.w, name->dir, name->name, name->len);
 	err = eggs_ask(&fs->cluster, name->dir, &question, &call, &r);
 	if (err)
 		return err;
 	err = eggs_get_dentry_reply(&r, found);
 	eggs_call_end(call);
+	if (!err)
+		eggs_note_dentry(&fs->cluster, found, name);
 	return err;
 }
 
@@ -307,7 +309,7 @@ static const char *eggsfs_get_link(struct dentry *dentry, struct inode *inode,
 
 	if (!dentry)
 		return ERR_PTR(-ECHILD);
-	eggs_question_begin(&question, inode->i_ino);
+	eggs_question_init(&question);
 	eggs_put_readlink(&question.w, inode->i_ino);
 	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, &question, &call, &r);
 	if (err)

@@ -327,7 +327,7 @@ static int ask_conflict(struct eggsfs_locks *locks, const struct wire_lock_range
 	struct eggs_reader r;
 	int err;
 
-	eggs_question_begin(&question, file);
+	eggs_question_init(&question);
 	eggs_put_test_lock(&question.w, file, locks->client, wanted);
 	err = eggs_ask(&eggsfs_of(locks->inode->i_sb)->cluster, file, &question, &call, &r);
 	if (err)

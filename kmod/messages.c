@@ -2,30 +2,27 @@
 /* Questions and their answers: see messages.h. Also built in user space, by tests/. */
 #include "messages.h"
 
-void eggs_put_hello(struct eggs_writer *w, const u8 *nonce, const char *program)
-{
-	wire_put_hello(w, &(struct wire_hello){ .version_min = EGGS_PROTOCOL_VERSION,
-						.version_max = EGGS_PROTOCOL_VERSION,
-						.role.kind = wire_peer_role_is_client,
-						.nonce = nonce,
-						.program = { program, strlen(program) } });
-}
-
-int eggs_get_challenge(struct eggs_reader *r, struct wire_challenge *challenge)
-{
-	wire_get_challenge(r, challenge);
-	return eggs_reader_done(r) ? 0 : -EPROTO;
-}
-
 void eggs_put_map(struct eggs_writer *w)
 {
 	EGGS_PUT(w, registry_request, map, .known.is_some = false);
 }
 
-void eggs_put_shard_call(struct eggs_writer *w, u8 shard)
+void eggs_put_shard_head(struct eggs_writer *w, u8 shard, const struct wire_request_id *id,
+			 const struct wire_file_place *place)
 {
 	struct wire_shard_call call = { .shard = shard, .request.kind = wire_shard_request_is_query };
 
+	if (id && place) {
+		call.request.kind = wire_shard_request_is_change_placed;
+		call.request.change_placed.place = *place;
+		call.request.change_placed.id = *id;
+	} else if (id) {
+		call.request.kind = wire_shard_request_is_change;
+		call.request.change.id = *id;
+	} else if (place) {
+		call.request.kind = wire_shard_request_is_query_placed;
+		call.request.query_placed.place = *place;
+	}
 	wire_put_shard_call(w, &call);
 }
 
@@ -76,6 +73,12 @@ void eggs_put_read(struct eggs_writer *w, u64 service, u64 block, u32 page, u32 
 {
 	EGGS_PUT(w, block_request, read, .service = service, .block = block, .page = page,
 		 .pages = pages);
+}
+
+void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages)
+{
+	EGGS_PUT(w, block_request, read_known, .service = block->service, .block = block->block,
+		 .checksum = block->checksum, .page = page, .pages = pages);
 }
 
 /* Of most errors the module needs only the kind. So it also understands those of newer servers. */
@@ -329,6 +332,7 @@ static bool take_blocks(struct wire_extent_body_blocks *told, struct eggs_extent
 		wire_get_extent_block(&told->blocks.items, &block);
 		extent->blocks[i].block = block.block;
 		extent->blocks[i].service = block.service;
+		extent->blocks[i].checksum = block.checksum;
 		/* A damaged block may have intact pages, and each page is verified. */
 		extent->blocks[i].stored = block.state.kind == wire_block_state_is_stored ||
 					   block.state.kind == wire_block_state_is_damaged;

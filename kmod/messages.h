@@ -65,6 +65,7 @@ struct eggs_cursor {
 struct eggs_block {
 	u64 block;
 	u64 service;
+	u64 checksum;
 	bool stored;
 };
 
@@ -99,8 +100,6 @@ struct eggs_outcome {
 	u32 refusal; /* one of wire_refusal_is_*, or EGGS_NOT_REFUSED */
 };
 
-void eggs_put_hello(struct eggs_writer *w, const u8 *nonce, const char *program);
-int eggs_get_challenge(struct eggs_reader *r, struct wire_challenge *challenge);
 
 void eggs_put_map(struct eggs_writer *w);
 void eggs_put_lookup(struct eggs_writer *w, u64 dir, const void *name, u32 len);
@@ -112,9 +111,12 @@ void eggs_put_extents(struct eggs_writer *w, u64 inode, u64 offset, u32 limit, u
 		      u64 version);
 void eggs_put_getxattr(struct eggs_writer *w, u64 inode, const void *name, u32 len);
 void eggs_put_listxattrs(struct eggs_writer *w, u64 inode);
-/* Around the question of a shard. */
-void eggs_put_shard_call(struct eggs_writer *w, u8 shard);
+/* What precedes a change, or without @id a query. @place may be NULL. */
+void eggs_put_shard_head(struct eggs_writer *w, u8 shard, const struct wire_request_id *id,
+			 const struct wire_file_place *place);
 void eggs_put_read(struct eggs_writer *w, u64 service, u64 block, u32 page, u32 pages);
+/* An identity proves with the checksum that a shard has shown it the block. */
+void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages);
 
 /* Reads up to the answer proper. 0, or a negative errno. */
 int eggs_get_result(struct eggs_reader *r, struct eggs_outcome *outcome);

@@ -72,12 +72,35 @@ int eggsfs_mkdir(struct inode *dir, struct dentry *dentry, umode_t mode)
 	return err ? err : enter(dir, dentry, number, 0, &new);
 }
 
+/* An identity reaches a file through one of its names, so it needs one that is left. */
+static void note_other_name(struct eggs_cluster *cluster, struct dentry *removed)
+{
+	struct dentry *other, *parent;
+	struct name_snapshot snapshot;
+	struct eggs_name name;
+
+	d_drop(removed);
+	other = d_find_alias(d_inode(removed));
+	if (!other)
+		return;
+	parent = dget_parent(other);
+	take_dentry_name_snapshot(&snapshot, other);
+	name = eggsfs_name(d_inode(parent), &snapshot.name);
+	eggs_note_name(cluster, d_inode(removed)->i_ino, &name);
+	release_dentry_name_snapshot(&snapshot);
+	dput(parent);
+	dput(other);
+}
+
 /* The name is gone, and so is what it stood for, unless it has other names. */
 static void remove_name(struct inode *dir, struct dentry *dentry)
 {
+	struct eggs_cluster *cluster = &eggsfs_of(dir->i_sb)->cluster;
 	struct inode *inode = d_inode(dentry);
 
 	eggsfs_set_links(inode, max(inode->i_nlink, 1U) - 1);
+	if (cluster->is_restricted && inode->i_nlink && !S_ISDIR(inode->i_mode))
+		note_other_name(cluster, dentry);
 	eggsfs_expire(inode);
 	eggsfs_expire(dir);
 	dentry->d_time = jiffies;
@@ -164,6 +187,7 @@ static int rename_anywhere(struct eggs_cluster *cluster, const struct eggs_name 
 int eggsfs_rename(eggs_idmap *idmap, struct inode *from_dir, struct dentry *from,
 		  struct inode *to_dir, struct dentry *to, unsigned int flags)
 {
+	struct eggs_cluster *cluster = &eggsfs_of(from_dir->i_sb)->cluster;
 	struct eggs_name source = eggsfs_name(from_dir, &from->d_name);
 	struct eggs_name target = eggsfs_name(to_dir, &to->d_name);
 	struct inode *moved = d_inode(from), *replaced = d_inode(to);
@@ -186,9 +210,13 @@ int eggsfs_rename(eggs_idmap *idmap, struct inode *from_dir, struct dentry *from
 		return -EBUSY;
 	err = eggsfs_draft_rename_unknown(moved, to_dir, &to->d_name, flags & RENAME_NOREPLACE);
 	if (err == -ENOENT) {
-		err = rename_anywhere(&eggsfs_of(from_dir->i_sb)->cluster, &source, &target,
-				      replace);
-		if (!err && !is_exchange)
+		err = rename_anywhere(cluster, &source, &target, replace);
+		if (err)
+			return err;
+		eggs_note_name(cluster, moved->i_ino, &target);
+		if (is_exchange)
+			eggs_note_name(cluster, replaced->i_ino, &source);
+		else
 			eggsfs_draft_renamed(moved, to_dir, &to->d_name);
 	}
 	if (err)
@@ -358,6 +386,7 @@ int eggsfs_link(struct dentry *from, struct inode *dir, struct dentry *dentry)
 	dput(parent);
 	if (err)
 		return err;
+	eggs_note_name(&eggsfs_of(dir->i_sb)->cluster, inode->i_ino, &target);
 	eggsfs_set_links(inode, inode->i_nlink + 1);
 	/* servers may have said meanwhile that it has none */
 	eggsfs_expire(inode);

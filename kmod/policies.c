@@ -73,7 +73,7 @@ static int ask(struct eggsfs *fs, u64 dir, struct eggsfs_policy *found)
 	struct eggs_reader r;
 	int err;
 
-	eggs_question_begin(&question, dir);
+	eggs_question_init(&question);
 	eggs_put_directory(&question.w, dir);
 	err = eggs_ask(&fs->cluster, dir, &question, &call, &r);
 	if (err)

@@ -2,28 +2,6 @@
 /* Generated from common/proto by `make reference`. Do not edit. */
 #include "protocol.h"
 
-void wire_put_peer_role(struct eggs_writer *w, const struct wire_peer_role *v)
-{
-	eggs_put_int(w, v->kind);
-	switch (v->kind) {
-	case wire_peer_role_is_client:
-		break;
-	case wire_peer_role_is_server:
-		break;
-	default:
-		w->bad = true;
-	}
-}
-
-void wire_put_hello(struct eggs_writer *w, const struct wire_hello *v)
-{
-	eggs_put_u8(w, v->version_min);
-	eggs_put_u8(w, v->version_max);
-	wire_put_peer_role(w, &v->role);
-	eggs_put_fixed(w, v->nonce, 16);
-	eggs_put_bytes(w, v->program);
-}
-
 void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v)
 {
 	eggs_put_u8(w, v->is_some);
@@ -71,6 +49,15 @@ void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_
 	eggs_put_int(w, v->pages);
 }
 
+void wire_put_block_request_read_known(struct eggs_writer *w, const struct wire_block_request_read_known *v)
+{
+	eggs_put_int(w, v->service);
+	eggs_put_int(w, v->block);
+	eggs_put_int(w, v->checksum);
+	eggs_put_int(w, v->page);
+	eggs_put_int(w, v->pages);
+}
+
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v)
 {
 	eggs_put_int(w, v->kind);
@@ -80,6 +67,9 @@ void wire_put_block_request(struct eggs_writer *w, const struct wire_block_reque
 		break;
 	case wire_block_request_is_read:
 		wire_put_block_request_read(w, &v->read);
+		break;
+	case wire_block_request_is_read_known:
+		wire_put_block_request_read_known(w, &v->read_known);
 		break;
 	default:
 		w->bad = true;
@@ -103,6 +93,38 @@ void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_req
 	wire_put_option_u64(w, &v->answered);
 }
 
+void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v)
+{
+	eggs_put_int(w, v->dir);
+	eggs_put_bytes(w, v->name);
+}
+
+void wire_put_file_place(struct eggs_writer *w, const struct wire_file_place *v)
+{
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_file_place_is_name:
+		wire_put_entry_name(w, &v->name);
+		break;
+	case wire_file_place_is_writer:
+		eggs_put_int(w, v->writer);
+		break;
+	default:
+		w->bad = true;
+	}
+}
+
+void wire_put_shard_request_query_placed(struct eggs_writer *w, const struct wire_shard_request_query_placed *v)
+{
+	wire_put_file_place(w, &v->place);
+}
+
+void wire_put_shard_request_change_placed(struct eggs_writer *w, const struct wire_shard_request_change_placed *v)
+{
+	wire_put_file_place(w, &v->place);
+	wire_put_request_id(w, &v->id);
+}
+
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v)
 {
 	eggs_put_int(w, v->kind);
@@ -114,6 +136,12 @@ void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_reque
 		break;
 	case wire_shard_request_is_await_recall:
 		wire_put_recall_request(w, &v->await_recall);
+		break;
+	case wire_shard_request_is_query_placed:
+		wire_put_shard_request_query_placed(w, &v->query_placed);
+		break;
+	case wire_shard_request_is_change_placed:
+		wire_put_shard_request_change_placed(w, &v->change_placed);
 		break;
 	default:
 		w->bad = true;
@@ -698,12 +726,6 @@ void wire_put_content_change_extend(struct eggs_writer *w, const struct wire_con
 	wire_put_new_content(w, &v->content);
 }
 
-void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v)
-{
-	eggs_put_int(w, v->dir);
-	eggs_put_bytes(w, v->name);
-}
-
 void wire_put_keep_old(struct eggs_writer *w, const struct wire_keep_old *v)
 {
 	eggs_put_int(w, v->kind);
@@ -956,13 +978,6 @@ void wire_put_cdc_operation(struct eggs_writer *w, const struct wire_cdc_operati
 	}
 }
 
-void wire_get_challenge(struct eggs_reader *r, struct wire_challenge *v)
-{
-	v->version = eggs_get_u8(r);
-	v->nonce = eggs_get_fixed(r, 16);
-	v->proof = eggs_get_fixed(r, 32);
-}
-
 void wire_get_node_info(struct eggs_reader *r, struct wire_node_info *v)
 {
 	v->node = eggs_get_int(r, 64);
@@ -1078,6 +1093,7 @@ void wire_get_quota_limits(struct eggs_reader *r, struct wire_quota_limits *v)
 {
 	wire_get_option_u64(r, &v->bytes_max);
 	wire_get_option_u64(r, &v->files_max);
+	v->counts_old = eggs_get_bool(r);
 }
 
 void wire_get_quota(struct eggs_reader *r, struct wire_quota *v)
@@ -1314,6 +1330,7 @@ void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_snapshot_policy
 {
 	wire_get_option_u64(r, &v->keep_ms);
 	wire_get_option_u32(r, &v->keep_versions);
+	v->versioned = eggs_get_bool(r);
 }
 
 void wire_get_extent_row(struct eggs_reader *r, struct wire_extent_row *v)
@@ -1684,6 +1701,12 @@ int wire_refusal_errno(u32 refusal)
 		return 122;
 	case wire_refusal_is_denied:
 		return 13;
+	case wire_refusal_is_shortens_retention:
+		return 1;
+	case wire_refusal_is_retention_locked:
+		return 1;
+	case wire_refusal_is_crosses_retention:
+		return 18;
 	default:
 		return EIO;
 	}

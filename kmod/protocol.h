@@ -23,25 +23,6 @@
 #define EGGS_LOCK_RANGES_MAX 256U
 #define EGGS_PROTOCOL_VERSION 3U
 
-enum {
-	wire_peer_role_is_client = 0,
-	wire_peer_role_is_server = 1,
-};
-
-struct wire_peer_role {
-	u32 kind;
-};
-void wire_put_peer_role(struct eggs_writer *w, const struct wire_peer_role *v);
-
-struct wire_hello {
-	u8 version_min;
-	u8 version_max;
-	struct wire_peer_role role;
-	const u8 *nonce;
-	struct eggs_bytes program;
-};
-void wire_put_hello(struct eggs_writer *w, const struct wire_hello *v);
-
 struct wire_option_u64 {
 	bool is_some;
 	u64 value;
@@ -97,6 +78,9 @@ enum {
 	wire_registry_request_is_data = 40,
 	wire_registry_request_is_note_data = 41,
 	wire_registry_request_is_clock = 42,
+	wire_registry_request_is_certificates = 43,
+	wire_registry_request_is_change_certificates = 44,
+	wire_registry_request_is_dashboard = 45,
 };
 
 struct wire_registry_request {
@@ -130,6 +114,15 @@ struct wire_block_request_read {
 };
 void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v);
 
+struct wire_block_request_read_known {
+	u64 service;
+	u64 block;
+	u64 checksum;
+	u32 page;
+	u32 pages;
+};
+void wire_put_block_request_read_known(struct eggs_writer *w, const struct wire_block_request_read_known *v);
+
 enum {
 	wire_block_request_is_write = 0,
 	wire_block_request_is_read = 1,
@@ -150,6 +143,7 @@ struct wire_block_request {
 	union {
 		struct wire_block_request_write write;
 		struct wire_block_request_read read;
+		struct wire_block_request_read_known read_known;
 	};
 };
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v);
@@ -171,6 +165,37 @@ struct wire_recall_request {
 };
 void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v);
 
+struct wire_entry_name {
+	u64 dir;
+	struct eggs_bytes name;
+};
+void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v);
+
+enum {
+	wire_file_place_is_name = 0,
+	wire_file_place_is_writer = 1,
+};
+
+struct wire_file_place {
+	u32 kind;
+	union {
+		struct wire_entry_name name;
+		u64 writer;
+	};
+};
+void wire_put_file_place(struct eggs_writer *w, const struct wire_file_place *v);
+
+struct wire_shard_request_query_placed {
+	struct wire_file_place place;
+};
+void wire_put_shard_request_query_placed(struct eggs_writer *w, const struct wire_shard_request_query_placed *v);
+
+struct wire_shard_request_change_placed {
+	struct wire_file_place place;
+	struct wire_request_id id;
+};
+void wire_put_shard_request_change_placed(struct eggs_writer *w, const struct wire_shard_request_change_placed *v);
+
 enum {
 	wire_shard_request_is_query = 0,
 	wire_shard_request_is_change = 1,
@@ -187,6 +212,8 @@ struct wire_shard_request {
 	union {
 		struct wire_shard_request_change change;
 		struct wire_recall_request await_recall;
+		struct wire_shard_request_query_placed query_placed;
+		struct wire_shard_request_change_placed change_placed;
 	};
 };
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v);
@@ -737,12 +764,6 @@ struct wire_content_change_extend {
 };
 void wire_put_content_change_extend(struct eggs_writer *w, const struct wire_content_change_extend *v);
 
-struct wire_entry_name {
-	u64 dir;
-	struct eggs_bytes name;
-};
-void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v);
-
 enum {
 	wire_keep_old_is_always = 0,
 	wire_keep_old_is_sometimes = 1,
@@ -1007,13 +1028,6 @@ struct wire_cdc_operation {
 };
 void wire_put_cdc_operation(struct eggs_writer *w, const struct wire_cdc_operation *v);
 
-struct wire_challenge {
-	u8 version;
-	const u8 *nonce;
-	const u8 *proof;
-};
-void wire_get_challenge(struct eggs_reader *r, struct wire_challenge *v);
-
 struct wire_node_info {
 	u64 node;
 	struct eggs_bytes address;
@@ -1064,6 +1078,7 @@ void wire_get_list_group_info(struct eggs_reader *r, struct eggs_list *v);
 struct wire_quota_limits {
 	struct wire_option_u64 bytes_max;
 	struct wire_option_u64 files_max;
+	bool counts_old;
 };
 void wire_get_quota_limits(struct eggs_reader *r, struct wire_quota_limits *v);
 
@@ -1098,7 +1113,7 @@ enum {
 	wire_registry_reply_is_upgrade = 9,
 	wire_registry_reply_is_identities = 10,
 	wire_registry_reply_is_issued = 11,
-	wire_registry_reply_is_renewed = 12,
+	wire_registry_reply_is_certificates = 12,
 	wire_registry_reply_is_settings = 13,
 	wire_registry_reply_is_work = 14,
 	wire_registry_reply_is_rate_share = 15,
@@ -1109,6 +1124,8 @@ enum {
 	wire_registry_reply_is_lost_processes = 20,
 	wire_registry_reply_is_data = 21,
 	wire_registry_reply_is_clock = 22,
+	wire_registry_reply_is_grant = 23,
+	wire_registry_reply_is_grants = 24,
 };
 
 struct wire_registry_reply {
@@ -1259,6 +1276,7 @@ void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v);
 struct wire_snapshot_policy {
 	struct wire_option_u64 keep_ms;
 	struct wire_option_u32 keep_versions;
+	bool versioned;
 };
 void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_snapshot_policy *v);
 
@@ -1530,6 +1548,9 @@ enum {
 	wire_refusal_is_too_many_links = 26,
 	wire_refusal_is_quota_exceeded = 27,
 	wire_refusal_is_denied = 28,
+	wire_refusal_is_shortens_retention = 29,
+	wire_refusal_is_retention_locked = 30,
+	wire_refusal_is_crosses_retention = 31,
 };
 int wire_refusal_errno(u32 refusal);
 

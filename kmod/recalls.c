@@ -16,6 +16,7 @@ static void answer_recalls(struct work_struct *work)
 	u8 shard = recalls - recalls->fs->recalls;
 	struct wire_option_u64 recall = {};
 	struct eggs_question question;
+	struct eggs_message message;
 	struct eggs_call *call;
 	struct eggs_reader r;
 	int err;
@@ -24,7 +25,8 @@ static void answer_recalls(struct work_struct *work)
 		eggs_question_init(&question);
 		eggs_put_await_recall(&question.w, shard, cluster->client, recall);
 		recall.is_some = false;
-		err = eggs_ask(cluster, shard, &question, &call, &r);
+		message = eggs_message_of(EGGS_KIND_SHARD, &question);
+		err = eggs_ask_shard(cluster, shard, &message, &call, &r);
 		if (!err) {
 			err = eggs_get_recall_reply(&r, &recall);
 			eggs_call_end(call);

@@ -34,7 +34,8 @@ static void renew(struct work_struct *work)
 
 	if (change) {
 		eggs_put_renew_draft(&change->w, &saved->transient, &saved->terms);
-		eggs_change_done(cluster_of(draft), saved->transient.file, change);
+		eggs_change_done(cluster_of(draft), saved->terms.replaces ?: saved->transient.file,
+				 change);
 	}
 	queue_delayed_work(draft->fs->later, &saved->renewal,
 			   msecs_to_jiffies(EGGS_DRAFT_RENEW_MS));
@@ -237,7 +238,8 @@ static int send_save(struct eggsfs_draft *draft, const struct eggs_new_content *
 		return -ENOMEM;
 	eggsfs_current_attributes(draft->shown, &attributes, &ctime);
 	eggs_put_save_draft(&change->w, new, &attributes, &draft->saved.terms);
-	err = eggsfs_change_to_the_end(cluster_of(draft), new->transient.file, change);
+	err = eggsfs_change_to_the_end(cluster_of(draft),
+				       draft->saved.terms.replaces ?: new->transient.file, change);
 	if (!err)
 		err = eggs_get_attributes_reply(&change->r, saved);
 	eggs_change_end(change);

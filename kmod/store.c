@@ -261,20 +261,23 @@ static unsigned int patience_ms(const struct store *store)
 static void send(struct store *store, const struct eggs_map *map, struct shipment *shipment)
 {
 	struct eggs_question question;
-	struct sockaddr_storage address;
+	const struct eggs_map_node *node;
 	struct eggs_message message;
 	struct eggs_call *call;
 	bool is_good;
 
 	shipment->state = SENT;
 	shipment->call = NULL;
-	if (!eggs_find_service(store->cluster, map, shipment->placed.service, &address, &is_good))
+	node = eggs_find_service(store->cluster, map, shipment->placed.service, &is_good);
+	if (!node)
 		return;
 	eggs_question_init(&question);
 	eggs_put_write(&question.w, &shipment->placed);
 	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
+	message.process = node->node;
 	message.payload = shipment->payload;
-	call = eggs_call_start(&store->cluster->transport, &address, &message, patience_ms(store));
+	call = eggs_call_start(&store->cluster->transport, &node->address, &message,
+			       patience_ms(store));
 	if (!IS_ERR(call))
 		shipment->call = call;
 }

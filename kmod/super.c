@@ -3,7 +3,6 @@
 #include <linux/backing-dev.h>
 #include <linux/fs_context.h>
 #include <linux/fs_parser.h>
-#include <linux/kernel_read_file.h>
 #include <linux/module.h>
 #include <linux/nsproxy.h>
 #include <linux/pagemap.h>
@@ -11,9 +10,6 @@
 #include <linux/slab.h>
 #include <linux/statfs.h>
 #include <net/net_namespace.h>
-#ifdef EGGS_HAVE_LINUX_HEX
-#include <linux/hex.h>
-#endif
 
 #include "compat.h"
 #include "eggsfs.h"
@@ -78,7 +74,6 @@ static int eggsfs_statfs(struct dentry *dentry, struct kstatfs *stat)
 	return 0;
 }
 
-/* The secret itself is in no option, so it shows nowhere. */
 static int eggsfs_show_options(struct seq_file *seq, struct dentry *root)
 {
 	struct eggsfs *fs = eggsfs_of(root->d_sb);
@@ -86,7 +81,8 @@ static int eggsfs_show_options(struct seq_file *seq, struct dentry *root)
 
 	for (i = 0; i < fs->cluster.registry_count; i++)
 		seq_show_option(seq, "registry", fs->registries[i]);
-	seq_show_option(seq, "secret_file", fs->secret_file);
+	if (fs->cluster.is_restricted)
+		seq_printf(seq, ",identity_root=%llu", fs->root);
 	return 0;
 }
 
@@ -130,12 +126,14 @@ static const struct super_operations super_operations = {
 	.umount_begin = eggsfs_umount_begin,
 };
 
-enum { OPTION_REGISTRY, OPTION_SECRET_FILE };
+enum { OPTION_REGISTRY, OPTION_HELPER, OPTION_IDENTITY_ROOT };
 
-static const struct fs_parameter_spec parameters[] = { fsparam_string("registry", OPTION_REGISTRY),
-						       fsparam_string("secret_file",
-								      OPTION_SECRET_FILE),
-						       {} };
+static const struct fs_parameter_spec parameters[] = {
+	fsparam_string("registry", OPTION_REGISTRY),
+	fsparam_s32("helper_fd", OPTION_HELPER),
+	fsparam_u64("identity_root", OPTION_IDENTITY_ROOT),
+	{}
+};
 
 static int parse_registry(struct fs_context *fc, struct eggsfs *fs, struct fs_parameter *param)
 {
@@ -160,36 +158,18 @@ static int eggsfs_parse(struct fs_context *fc, struct fs_parameter *param)
 	switch (option) {
 	case OPTION_REGISTRY:
 		return parse_registry(fc, fs, param);
-	case OPTION_SECRET_FILE:
-		kfree(fs->secret_file);
-		fs->secret_file = param->string;
-		param->string = NULL;
+	case OPTION_HELPER:
+		fs->helper = result.int_32;
+		return 0;
+	case OPTION_IDENTITY_ROOT:
+		if (eggs_inode_kind(result.uint_64) != EGGS_DIRECTORY)
+			return invalf(fc, "eggsfs: identity_root is no directory");
+		fs->root = result.uint_64;
+		fs->cluster.is_restricted = true;
 		return 0;
 	default:
 		return option;
 	}
-}
-
-/*
- * A secret file has 64 hexadecimal digits and perhaps a newline. It is read with the rights of the
- * process that mounts.
- */
-static int read_secret(const char *path, u8 *secret)
-{
-	char text[2 * EGGS_SECRET_BYTES + 2];
-	void *buffer = text;
-	ssize_t len;
-	int err = 0;
-
-	len = kernel_read_file_from_path(path, 0, &buffer, sizeof(text), NULL, READING_UNKNOWN);
-	if (len < 0)
-		err = len;
-	else if (len == 2 * EGGS_SECRET_BYTES + 1 && text[len - 1] == '\n')
-		len--;
-	if (!err && (len != 2 * EGGS_SECRET_BYTES || hex2bin(secret, text, EGGS_SECRET_BYTES)))
-		err = -EINVAL;
-	memzero_explicit(text, sizeof(text));
-	return err;
 }
 
 static int eggsfs_fill_super(struct super_block *sb, struct fs_context *fc)
@@ -212,7 +192,7 @@ static int eggsfs_fill_super(struct super_block *sb, struct fs_context *fc)
 		return err;
 	sb->s_bdi->ra_pages = READAHEAD_BYTES >> PAGE_SHIFT;
 	sb->s_bdi->io_pages = READAHEAD_BYTES >> PAGE_SHIFT;
-	root = eggsfs_iget(sb, EGGS_ROOT, NULL, 0);
+	root = eggsfs_iget(sb, eggsfs_of(sb)->root, NULL, 0);
 	if (IS_ERR(root))
 		return PTR_ERR(root);
 	sb->s_root = d_make_root(root);
@@ -222,18 +202,11 @@ static int eggsfs_fill_super(struct super_block *sb, struct fs_context *fc)
 static int eggsfs_get_tree(struct fs_context *fc)
 {
 	struct eggsfs *fs = fc->s_fs_info;
-	u8 secret[EGGS_SECRET_BYTES];
 	int err;
 
-	if (!fs->cluster.registry_count || !fs->secret_file)
-		return invalf(fc, "eggsfs: needs registry=IP:PORT and secret_file=PATH");
-	err = read_secret(fs->secret_file, secret);
-	if (err) {
-		errorf(fc, "eggsfs: no secret in %s", fs->secret_file);
-		return err;
-	}
-	err = eggs_cluster_init(&fs->cluster, fs->net, secret);
-	memzero_explicit(secret, sizeof(secret));
+	if (!fs->cluster.registry_count || fs->helper < 0)
+		return invalf(fc, "eggsfs: needs a helper: use mount.eggsfs with the option kernel");
+	err = eggs_cluster_init(&fs->cluster, fs->net, fs->helper);
 	if (err) {
 		errorf(fc, "eggsfs: no map from the registry: error %d", err);
 		return err;
@@ -262,7 +235,6 @@ static void free_fs(struct eggsfs *fs)
 	eggs_cluster_destroy(&fs->cluster);
 	for (i = 0; i < fs->cluster.registry_count; i++)
 		kfree(fs->registries[i]);
-	kfree(fs->secret_file);
 	put_net(fs->net);
 	kvfree(fs);
 }
@@ -285,6 +257,8 @@ static int eggsfs_init_context(struct fs_context *fc)
 
 	if (!fs)
 		return -ENOMEM;
+	fs->root = EGGS_ROOT;
+	fs->helper = -1;
 	spin_lock_init(&fs->policy_lock);
 	eggsfs_init_recalls(fs);
 	fs->net = get_net(fc->net_ns);
@@ -337,15 +311,22 @@ static int __init eggsfs_init(void)
 					SLAB_RECLAIM_ACCOUNT | SLAB_ACCOUNT, init_once);
 	if (!inode_cache)
 		return -ENOMEM;
-	err = register_filesystem(&file_system_type);
+	err = eggs_helper_register();
 	if (err)
-		kmem_cache_destroy(inode_cache);
+		goto no_device;
+	err = register_filesystem(&file_system_type);
+	if (!err)
+		return 0;
+	eggs_helper_unregister();
+no_device:
+	kmem_cache_destroy(inode_cache);
 	return err;
 }
 
 static void __exit eggsfs_exit(void)
 {
 	unregister_filesystem(&file_system_type);
+	eggs_helper_unregister();
 	rcu_barrier(); /* inodes are freed after a grace period */
 	kmem_cache_destroy(inode_cache);
 }
@@ -354,4 +335,4 @@ module_init(eggsfs_init);
 module_exit(eggsfs_exit);
 MODULE_DESCRIPTION("EggsFS client");
 MODULE_LICENSE("GPL");
-MODULE_SOFTDEP("pre: hmac sha256");
+MODULE_SOFTDEP("pre: tls");

@@ -44,6 +44,9 @@ failed=0
 number=0
 at=/mnt/eggs
 mount=$WORK/cluster/mnt
+mounter=$here/tests/mount.sh
+# The helper of a mount holds the module until it has ended.
+unload="timeout 60 sh -c 'until rmmod eggsfs 2>/dev/null; do sleep 0.1; done'"
 
 # check WHAT COMMAND...: counts whether the command succeeds.
 check() {
@@ -90,7 +93,7 @@ guest() {
 }
 
 guest_mount() {
-	guest "cd /; mount -t eggsfs -o registry=127.0.0.1:10001,secret_file=$WORK/cluster/secret/client none /mnt/eggs"
+	guest "cd /; $mounter /mnt/eggs"
 }
 
 run() {
@@ -104,6 +107,10 @@ same_output() {
 
 cli() {
 	"$PROGRAMS/eggscli" --secret-file "$WORK/cluster/secret/client" "$@"
+}
+
+identity() {
+	EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" identity "$@"
 }
 
 # same_calls SCRIPT: runs a script of system calls through both clients, each in a folder of its own.
@@ -133,7 +140,8 @@ ip link set tap0 up
 echo 1 >/proc/sys/net/ipv4/conf/all/route_localnet
 run --registry-port 10001 --http-port 5000 --daemon >"$WORK/cluster.log" 2>&1 || give_up "start a cluster" "$WORK/cluster.log"
 
-settings="root=/dev/root ro init=$here/tests/guest.sh panic=-1 log_buf_len=8M WORK=$WORK UML=$UML"
+settings="root=/dev/root ro init=$here/tests/guest.sh panic=-1 log_buf_len=8M WORK=$WORK UML=$UML PROGRAMS=$PROGRAMS"
+settings+=" random.trust_bootloader=on random.trust_cpu=on" # or handshakes wait for entropy
 start_uml() {
 	# shellcheck disable=SC2086 # several words
 	TMPDIR=$WORK/tmp "$linux" $settings rootfstype=hostfs rootflags=/ mem=512M con=null ssl=null con0=null,fd:1 ${CONSOLE:-} \
@@ -149,7 +157,7 @@ start_qemu() {
 if [ -e "$UML/linux" ]; then start_uml; else start_qemu; fi </dev/null >"$WORK/guest.log" 2>&1 &
 check "load the module" guest "echo 'the test begins' >/dev/kmsg; insmod /mnt/work/build/eggsfs.ko"
 check "mount" guest_mount
-for part in ${PARTS:-reading names files hosts mounts hostile memory tree faults failures}; do
+for part in ${PARTS:-reading names files hosts identities mounts hostile memory tree faults failures}; do
 	echo "-- $part"
 	# shellcheck disable=SC1090
 	. "$here/tests/$part.sh"
@@ -158,7 +166,7 @@ done
 at=/ # a folder of the mount would keep it in use
 # Debian's umount asks for the attributes of the folder before it does anything, and waits for them.
 check "unmount at once while servers hang" guest "timeout 10 busybox umount -f /mnt/eggs"
-check "unload the module" guest "rmmod eggsfs && ! grep -q eggsfs /proc/modules"
+check "unload the module" guest "$unload && ! grep -q eggsfs /proc/modules"
 leaks() {
 	guest 'mount -t debugfs none /sys/kernel/debug; sleep 6
 echo scan >/sys/kernel/debug/kmemleak; sleep 6; echo scan >/sys/kernel/debug/kmemleak; cat /sys/kernel/debug/kmemleak' >"$WORK/leaks"

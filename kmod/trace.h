@@ -24,7 +24,7 @@ TRACE_EVENT(eggsfs_call,
 	),
 	TP_fast_assign(
 		memcpy(__entry->server, &call->address, sizeof(struct sockaddr_in6));
-		__entry->kind = call->kind;
+		__entry->kind = call->target.kind;
 		__entry->us = ktime_us_delta(ktime_get(), call->began);
 		__entry->sent = call->question_len +
 				(call->payload ? call->payload->count * EGGS_PAGE_BYTES : 0);

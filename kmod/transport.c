@@ -1,17 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-only
 /* Calls to server processes over TCP: see transport.h. */
-#include <crypto/algapi.h>
-#include <crypto/hash.h>
+#include <linux/file.h>
 #include <linux/in.h>
 #include <linux/in6.h>
 #include <linux/mm.h>
 #include <linux/net.h>
-#include <linux/random.h>
 #include <linux/sched/mm.h>
 #include <linux/slab.h>
 #include <linux/tcp.h>
 #include <linux/uio.h>
-#include <net/net_namespace.h>
+#include <net/ipv6.h>
 #include <net/sock.h>
 #include <net/tcp_states.h>
 
@@ -21,22 +19,30 @@
 #define CREATE_TRACE_POINTS
 #include "trace.h"
 
-#define IDLE_MAX 128
+#define IDLE_MAX 1024
 #define WORKERS_MAX 128
-#define HANDSHAKE_BYTES_MAX 1024
 #define CONNECT_MS 3000
+/*
+ * A key of AES-GCM is good for 2^24 records (RFC 8446, 5.5). The module does not update keys: it
+ * ends a connection long before.
+ */
+#define RECORDS_MAX (1 << 22)
+/* Only a new handshake notices that the certificate of a server was revoked. */
+#define CONNECTION_AGE_MS_MAX 45000
 
 struct eggs_connection {
 	struct list_head idle;
 	struct socket *socket;
-	struct sockaddr_storage address;
+	struct eggs_target target;
+	unsigned long expires; /* in jiffies */
 	u64 requests;
+	u64 records; /* of TLS in both directions, estimated generously */
 };
 
 static void close_connection(struct eggs_connection *connection)
 {
-	if (connection->socket)
-		sock_release(connection->socket);
+	kernel_sock_shutdown(connection->socket, SHUT_RDWR); /* or TLS waits to send the rest */
+	sockfd_put(connection->socket);
 	kfree(connection);
 }
 
@@ -92,6 +98,10 @@ static int send_frame(struct eggs_connection *connection, const struct eggs_head
 	return err == len ? 0 : -ETIMEDOUT;
 }
 
+/*
+ * The kernel's TLS fails with -EIO at a record that is no data, such as close_notify or KeyUpdate.
+ * The call then takes another connection.
+ */
 static int receive(struct eggs_connection *connection, struct msghdr *message,
 		   unsigned long deadline)
 {
@@ -133,142 +143,50 @@ static int receive_header(struct eggs_connection *connection, u16 kind, u64 requ
 	return err;
 }
 
-static int prove(struct eggs_transport *transport, const char *label, const u8 *ours,
-		 const u8 *theirs, u8 *proof)
-{
-	SHASH_DESC_ON_STACK(desc, transport->hmac);
-	int err;
-
-	desc->tfm = transport->hmac;
-	err = crypto_shash_init(desc);
-	if (!err)
-		err = crypto_shash_update(desc, label, strlen(label));
-	if (!err)
-		err = crypto_shash_update(desc, "client", 6);
-	if (!err)
-		err = crypto_shash_update(desc, ours, 16);
-	if (!err)
-		err = crypto_shash_update(desc, theirs, 16);
-	if (!err)
-		err = crypto_shash_final(desc, proof);
-	shash_desc_zero(desc);
-	return err;
-}
-
-/* One step of the handshake: says something and takes the answer, of at most *@len bytes. */
-static int greet(struct eggs_connection *connection, u64 step, const struct eggs_writer *w,
-		 u8 *answer, u32 *len, unsigned long deadline)
-{
-	struct eggs_header header = { .kind = EGGS_KIND_HELLO,
-				      .request = step,
-				      .deadline_ms = CONNECT_MS,
-				      .body_bytes = w->len };
-	int err;
-
-	err = send_frame(connection, &header, w->bytes, deadline);
-	if (!err)
-		err = receive_header(connection, EGGS_KIND_HELLO, step, &header, deadline);
-	if (err)
-		return err;
-	if (header.payload_bytes || header.body_bytes > *len)
-		return -EPROTO;
-	*len = header.body_bytes;
-	return receive_bytes(connection, answer, *len, deadline);
-}
-
-static int shake_hands(struct eggs_transport *transport, struct eggs_connection *connection,
-		       unsigned long deadline)
-{
-	struct wire_challenge challenge;
-	u8 question[64], answer[128], nonce[16], proof[32];
-	struct eggs_writer w;
-	struct eggs_reader r;
-	u32 len = sizeof(answer);
-	int err;
-
-	BUILD_BUG_ON(sizeof(answer) > HANDSHAKE_BYTES_MAX);
-	get_random_bytes(nonce, sizeof(nonce));
-	eggs_writer_init(&w, question, sizeof(question));
-	eggs_put_hello(&w, nonce, "eggsfs.ko");
-	err = greet(connection, 0, &w, answer, &len, deadline);
-	if (err)
-		return err;
-	eggs_reader_init(&r, answer, len);
-	err = eggs_get_challenge(&r, &challenge);
-	if (err || challenge.version != EGGS_PROTOCOL_VERSION)
-		return -EPROTO;
-	err = prove(transport, "eggsfs hello v1 accepting", nonce, challenge.nonce, proof);
-	if (err)
-		return err;
-	if (crypto_memneq(proof, challenge.proof, sizeof(proof)))
-		return -EACCES;
-	err = prove(transport, "eggsfs hello v1 connecting", nonce, challenge.nonce, proof);
-	if (err)
-		return err;
-	eggs_writer_init(&w, question, sizeof(question));
-	eggs_put_fixed(&w, proof, sizeof(proof));
-	len = 0;
-	return greet(connection, 1, &w, answer, &len, deadline);
-}
-
-static int open_connection(struct eggs_call *call, struct eggs_connection *connection,
-			   unsigned long deadline)
-{
-#ifdef EGGS_HAVE_SOCKADDR_UNSIZED
-	struct sockaddr_unsized *address = (struct sockaddr_unsized *)&connection->address;
-#else
-	struct sockaddr *address = (struct sockaddr *)&connection->address;
-#endif
-	size_t len = connection->address.ss_family == AF_INET6 ? sizeof(struct sockaddr_in6) :
-						      sizeof(struct sockaddr_in);
-	int err;
-
-	err = limit_wait(connection->socket, deadline);
-	if (err)
-		return err;
-	err = kernel_connect(connection->socket, address, len, 0);
-	if (err)
-		return err == -EINPROGRESS || err == -EAGAIN ? -ETIMEDOUT : err;
-	if (READ_ONCE(call->given_up)) /* before there was a connection to shut down */
-		return -ECANCELED;
-	tcp_sock_set_nodelay(connection->socket->sk);
-	return shake_hands(call->transport, connection, deadline);
-}
-
+/* Takes over the socket, also if it fails. */
 static struct eggs_connection *new_connection(struct eggs_transport *transport,
-					      const struct sockaddr_storage *address)
+					      const struct eggs_target *target,
+					      struct socket *socket)
 {
 	struct eggs_connection *connection = kzalloc(sizeof(*connection), GFP_NOFS);
-	int err;
 
-	if (!connection)
+	if (!connection) {
+		sockfd_put(socket);
 		return ERR_PTR(-ENOMEM);
-	connection->address = *address;
-	err = sock_create_kern(transport->net, address->ss_family, SOCK_STREAM, IPPROTO_TCP,
-			       &connection->socket);
-	if (err) {
-		connection->socket = NULL;
-		close_connection(connection);
-		return ERR_PTR(err);
 	}
+	connection->target = *target;
+	connection->socket = socket;
+	connection->expires = jiffies + msecs_to_jiffies(CONNECTION_AGE_MS_MAX);
 	atomic64_inc(&transport->counters.connections);
-	connection->socket->sk->sk_allocation = GFP_NOFS;
-	/*
-	 * Closing is at once: a socket of the kernel does not keep the network namespace, so it
-	 * must not outlive the mount.
-	 */
-	sock_no_linger(connection->socket->sk);
+	socket->sk->sk_allocation = GFP_NOFS;
+	tcp_sock_set_nodelay(socket->sk);
+	sock_no_linger(socket->sk); /* a call that was given up sends nothing more */
 	return connection;
 }
 
+static struct eggs_connection *open_connection(struct eggs_call *call)
+{
+	unsigned long until = jiffies + msecs_to_jiffies(CONNECT_MS);
+	struct socket *socket;
+
+	if (READ_ONCE(call->given_up))
+		return ERR_PTR(-ECANCELED);
+	if (time_after(until, call->deadline))
+		until = call->deadline;
+	socket = eggs_helper_connect(call, until);
+	if (IS_ERR(socket))
+		return ERR_CAST(socket);
+	return new_connection(call->transport, &call->target, socket);
+}
+
 static struct eggs_connection *take_idle(struct eggs_transport *transport,
-					 const struct sockaddr_storage *address)
+					 const struct eggs_target *target)
 {
 	struct eggs_connection *connection, *found = NULL;
 
 	spin_lock(&transport->lock);
 	list_for_each_entry(connection, &transport->idle, idle) {
-		if (!memcmp(&connection->address, address, sizeof(*address))) {
+		if (!memcmp(&connection->target, target, sizeof(*target))) {
 			list_del(&connection->idle);
 			transport->idle_count--;
 			found = connection;
@@ -295,6 +213,15 @@ static void keep(struct eggs_transport *transport, struct eggs_connection *conne
 		close_connection(oldest);
 }
 
+void eggs_transport_keep(struct eggs_transport *transport, const struct eggs_target *target,
+			 struct socket *socket)
+{
+	struct eggs_connection *connection = new_connection(transport, target, socket);
+
+	if (!IS_ERR(connection))
+		keep(transport, connection);
+}
+
 /* From here on the caller can shut the connection down, until it is detached. */
 static int attach(struct eggs_call *call, struct eggs_connection *connection)
 {
@@ -319,7 +246,7 @@ static void detach(struct eggs_call *call)
 /* Longest answer to a question, so that a server cannot make the kernel run out of memory. */
 static u32 answer_bytes_max(const struct eggs_call *call)
 {
-	switch (call->kind) {
+	switch (call->target.kind) {
 	case EGGS_KIND_REGISTRY:
 		return EGGS_BODY_BYTES_MAX; /* the map of the largest cluster */
 	case EGGS_KIND_BLOCK:
@@ -332,7 +259,7 @@ static u32 answer_bytes_max(const struct eggs_call *call)
 static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 {
 	struct eggs_header header = {
-		.kind = call->kind,
+		.kind = call->target.kind,
 		.request = ++connection->requests,
 		.deadline_ms = jiffies_to_msecs(max_t(long, call->deadline - jiffies, 1)),
 		.body_bytes = call->question_len,
@@ -346,7 +273,7 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 	if (!err && call->payload)
 		err = send_payload(connection, call->payload, call->deadline);
 	if (!err)
-		err = receive_header(connection, call->kind, connection->requests, &header,
+		err = receive_header(connection, call->target.kind, connection->requests, &header,
 				     call->deadline);
 	if (err)
 		return err;
@@ -368,24 +295,20 @@ static int exchange(struct eggs_call *call, struct eggs_connection *connection)
 	return err;
 }
 
-static int carry(struct eggs_call *call, struct eggs_connection *connection, bool is_new)
+static int carry(struct eggs_call *call, struct eggs_connection *connection)
 {
-	unsigned long connect_until = jiffies + msecs_to_jiffies(CONNECT_MS);
 	int err = attach(call, connection);
 
-	if (!err && is_new) {
-		if (time_after(connect_until, call->deadline))
-			connect_until = call->deadline;
-		err = open_connection(call, connection, connect_until);
-	}
 	if (!err)
 		err = exchange(call, connection);
 	detach(call);
-	if (err)
+	connection->records += 2 + (call->question_len + call->answer_len) / EGGS_PAGE_BYTES +
+			       call->page_count + (call->payload ? call->payload->count : 0);
+	if (err || connection->records > RECORDS_MAX)
 		close_connection(connection);
 	else
 		keep(call->transport, connection);
-	return err;
+	return err == -ENOTCONN ? -ECONNRESET : err; /* which would mean that the helper is gone */
 }
 
 static void free_call(struct kref *ref)
@@ -429,18 +352,22 @@ static void run_call(struct work_struct *work)
 	 * that says nothing about the server.
 	 */
 	while (err && err != -ETIMEDOUT && !READ_ONCE(call->given_up)) {
-		connection = take_idle(call->transport, &call->address);
+		connection = take_idle(call->transport, &call->target);
 		if (!connection)
 			break;
+		if (time_after(jiffies, connection->expires)) {
+			close_connection(connection);
+			continue;
+		}
 		kvfree(call->answer);
 		call->answer = NULL;
-		err = carry(call, connection, false);
+		err = carry(call, connection);
 	}
 	if (err && err != -ETIMEDOUT) {
 		kvfree(call->answer);
 		call->answer = NULL;
-		connection = new_connection(call->transport, &call->address);
-		err = IS_ERR(connection) ? PTR_ERR(connection) : carry(call, connection, true);
+		connection = open_connection(call);
+		err = IS_ERR(connection) ? PTR_ERR(connection) : carry(call, connection);
 	}
 	call->error = err;
 	count(call);
@@ -498,6 +425,24 @@ void eggs_payload_put(struct eggs_payload *payload)
 	kref_put(&payload->ref, free_payload);
 }
 
+static struct eggs_target target_of(const struct sockaddr_storage *address,
+				    const struct eggs_message *message)
+{
+	struct eggs_target target = { .process = message->process, .kind = message->kind };
+	const struct sockaddr_in6 *v6 = (const struct sockaddr_in6 *)address;
+	const struct sockaddr_in *v4 = (const struct sockaddr_in *)address;
+
+	if (address->ss_family == AF_INET6) {
+		target.ip = v6->sin6_addr;
+		target.scope = v6->sin6_scope_id;
+		target.port = ntohs(v6->sin6_port);
+	} else {
+		ipv6_addr_set_v4mapped(v4->sin_addr.s_addr, &target.ip);
+		target.port = ntohs(v4->sin_port);
+	}
+	return target;
+}
+
 struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 				  const struct sockaddr_storage *address,
 				  const struct eggs_message *message, unsigned int timeout_ms)
@@ -512,11 +457,12 @@ struct eggs_call *eggs_call_start(struct eggs_transport *transport,
 	kref_init(&call->ref);
 	mutex_init(&call->lock);
 	mutex_init(&call->receiving);
+	init_completion(&call->connected);
 	init_completion(&call->done);
 	INIT_WORK(&call->work, run_call);
 	call->transport = transport;
 	call->address = *address;
-	call->kind = message->kind;
+	call->target = target_of(address, message);
 	call->deadline = jiffies + msecs_to_jiffies(timeout_ms);
 	call->began = ktime_get();
 	call->question_len = len;
@@ -555,6 +501,7 @@ void eggs_call_end(struct eggs_call *call)
 		if (call->connection)
 			kernel_sock_shutdown(call->connection->socket, SHUT_RDWR);
 		mutex_unlock(&call->lock);
+		complete(&call->connected);
 		/* After the shutdown the worker does not wait for the server, so this is short. */
 		mutex_lock(&call->receiving);
 		mutex_unlock(&call->receiving);
@@ -562,24 +509,13 @@ void eggs_call_end(struct eggs_call *call)
 	kref_put(&call->ref, free_call);
 }
 
-int eggs_transport_init(struct eggs_transport *transport, struct net *net, const u8 *secret)
+int eggs_transport_init(struct eggs_transport *transport, struct net *net, unsigned int helper)
 {
-	int err;
-
 	spin_lock_init(&transport->lock);
 	INIT_LIST_HEAD(&transport->idle);
 	transport->net = net;
-	transport->hmac = crypto_alloc_shash("hmac(sha256)", 0, 0);
-	if (IS_ERR(transport->hmac)) {
-		err = PTR_ERR(transport->hmac);
-		transport->hmac = NULL;
-		return err;
-	}
-	err = crypto_shash_setkey(transport->hmac, secret, EGGS_SECRET_BYTES);
-	if (err)
-		return err;
 	transport->workers = alloc_workqueue("eggsfs", WQ_UNBOUND | WQ_MEM_RECLAIM, WORKERS_MAX);
-	return transport->workers ? 0 : -ENOMEM;
+	return transport->workers ? eggs_helper_attach(transport, helper) : -ENOMEM;
 }
 
 /* Also ends what eggs_transport_init has begun and not finished. */
@@ -589,9 +525,8 @@ void eggs_transport_destroy(struct eggs_transport *transport)
 
 	if (transport->workers)
 		destroy_workqueue(transport->workers);
+	eggs_helper_detach(transport);
 	if (transport->idle.next)
 		list_for_each_entry_safe(connection, next, &transport->idle, idle)
 			close_connection(connection);
-	if (transport->hmac)
-		crypto_free_shash(transport->hmac);
 }

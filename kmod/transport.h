@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: GPL-2.0-only */
 /*
- * Calls to server processes over TCP.
+ * Calls to server processes over TCP. The helper opens the connections, and the kernel encrypts.
  *
  * A worker carries each call, one at a time on a connection; connections are kept for the next
  * call. The caller waits for the worker, can be killed while it does, and leaves no trace then: the
@@ -17,14 +17,14 @@
 #include <linux/spinlock.h>
 #include <linux/workqueue.h>
 
+#include "helper.h"
 #include "wire.h"
 
 /* Longest question: two names and some numbers. */
 #define EGGS_QUESTION_MAX 640
-#define EGGS_SECRET_BYTES 32
 
-struct crypto_shash;
 struct eggs_connection;
+struct eggs_helper;
 struct net;
 
 /* What has happened since the mount. */
@@ -42,7 +42,7 @@ struct eggs_counters {
 struct eggs_transport {
 	struct eggs_counters counters;
 	struct net *net;
-	struct crypto_shash *hmac;
+	struct eggs_helper *helper;
 	struct workqueue_struct *workers;
 	spinlock_t lock; /* guards the idle connections */
 	struct list_head idle;
@@ -64,6 +64,7 @@ struct eggs_payload {
 /* What is asked, and what is expected back. */
 struct eggs_message {
 	u16 kind;
+	u64 process; /* that a block server has to be */
 	const void *head;
 	u32 head_len;
 	const void *body; /* follows the head */
@@ -77,6 +78,7 @@ struct eggs_message {
 struct eggs_call {
 	struct kref ref;
 	struct work_struct work;
+	struct completion connected; /* the helper has answered, or the caller has given up */
 	struct completion done;
 	struct eggs_transport *transport;
 
@@ -86,7 +88,7 @@ struct eggs_call {
 	struct mutex receiving; /* held while the worker writes to @pages */
 
 	struct sockaddr_storage address;
-	u16 kind;
+	struct eggs_target target;
 	unsigned long deadline;
 	ktime_t began;
 
@@ -103,8 +105,11 @@ struct eggs_call {
 	u8 question[];
 };
 
-int eggs_transport_init(struct eggs_transport *transport, struct net *net, const u8 *secret);
+int eggs_transport_init(struct eggs_transport *transport, struct net *net, unsigned int helper);
 void eggs_transport_destroy(struct eggs_transport *transport);
+/* Takes over a socket that no call waits for. */
+void eggs_transport_keep(struct eggs_transport *transport, const struct eggs_target *target,
+			 struct socket *socket);
 
 static inline void eggs_question_init(struct eggs_question *question)
 {

@@ -110,7 +110,7 @@ struct inode *eggsfs_current_version(struct inode *inode)
 	u32 count;
 	int err;
 
-	eggs_question_begin(&question, inode->i_ino);
+	eggs_question_init(&question);
 	eggs_put_extents(&question.w, inode->i_ino, 0, 1, 0, 0);
 	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, &question, &call, &r);
 	if (err)

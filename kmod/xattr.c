@@ -17,7 +17,7 @@ static int get_value(const struct xattr_handler *handler, struct dentry *dentry,
 	u32 len;
 	int err;
 
-	eggs_question_begin(&question, inode->i_ino);
+	eggs_question_init(&question);
 	eggs_put_getxattr(&question.w, inode->i_ino, full, strlen(full));
 	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, &question, &call, &r);
 	if (err)
@@ -90,7 +90,7 @@ int eggsfs_copy_xattrs(struct eggsfs *fs, u64 from, u64 to)
 	struct eggs_reader r;
 	int err;
 
-	eggs_question_begin(&question, from);
+	eggs_question_init(&question);
 	eggs_put_listxattrs(&question.w, from);
 	err = eggs_ask(&fs->cluster, from, &question, &call, &r);
 	if (err)
@@ -124,7 +124,7 @@ ssize_t eggsfs_listxattr(struct dentry *dentry, char *list, size_t size)
 	ssize_t used = 0;
 	int err;
 
-	eggs_question_begin(&question, inode->i_ino);
+	eggs_question_init(&question);
 	eggs_put_listxattrs(&question.w, inode->i_ino);
 	err = eggs_ask(&eggsfs_of(inode->i_sb)->cluster, inode->i_ino, &question, &call, &r);
 	if (err)

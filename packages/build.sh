@@ -36,6 +36,9 @@ python3 "$root/packages/monitoring/boards.py" "$tree/monitoring/grafana"
 cp "$root"/kmod/*.[ch] "$root/kmod/Kbuild" "$root/kmod/Makefile" "$root/kmod/conftest.sh" "$root/kmod/README.md" "$tree/kmod"
 for page in $SERVER; do cp "$programs/${page%.*}" "$tree/programs/server"; done
 for page in $CLIENT; do cp "$programs/${page%.*}" "$tree/programs/client"; done
+for package in server client; do
+    python3 "$root/packages/sbom.py" "eggsfs-$package" "$VERSION" "$tree/programs/$package"/* >"$tree/eggsfs-$package.cdx.json"
+done
 
 # shellcheck disable=SC2086 # lists of words
 "$manual" --programs "$programs" --out "$tree/manual" $SERVER $CLIENT

@@ -21,6 +21,9 @@ for package in server client; do
     dpkg-deb -x "$packages"/eggsfs-${package}_*.deb "$work/programs"
 done
 rm -r "$work"/programs/usr/share "$work"/programs/usr/lib/systemd "$work"/programs/etc
+mkdir -p "$work/programs/usr/share/eggsfs/sbom"
+python3 "$(dirname "$0")/sbom.py" --image-root "$work/root" eggsfs "$version" "$work"/programs/usr/bin/eggs* \
+    >"$work/programs/usr/share/eggsfs/sbom/eggsfs.cdx.json"
 
 image=$work/image:$version
 umoci init --layout "$work/image"

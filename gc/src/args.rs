@@ -19,7 +19,7 @@ pub struct Args {
     /// Addresses of the registry, separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
     pub registry: Vec<SocketAddr>,
-    /// File with the cluster secret
+    /// File with the credential of this process, which replaces it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
     /// Milliseconds between passes; shorter when there is much to do, longer when nothing happens

@@ -8,6 +8,9 @@ use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
+use eggs_proto::registry::RegistryRequest;
+use eggs_proto::retention::RetentionLocks;
+use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{ChangeRequest, GarbageBlock, ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{BlockServiceId, InodeId, MacTag, NodeId, ServiceState, ShardId};
 
@@ -67,6 +70,11 @@ pub trait Cluster {
         place: EntryName,
     ) -> impl Future<Output = Result<(), ClientError>>;
 
+    /// The retention locks, as far as they are known. Shards enforce them in any case.
+    fn retention_locks(&self) -> impl Future<Output = RetentionLocks> {
+        async { RetentionLocks::default() }
+    }
+
     /// Returns true if this collector works on a shard.
     fn is_mine(&self, shard: ShardId) -> bool;
 
@@ -123,6 +131,13 @@ impl Cluster for RemoteCluster {
         self.client
             .cdc(CdcOperation::SetAside { file, place })
             .await
+    }
+
+    async fn retention_locks(&self) -> RetentionLocks {
+        let settings = self
+            .client
+            .registry::<ClusterSettings>(RegistryRequest::Settings);
+        settings.await.unwrap_or_default().retention_locks
     }
 
     fn is_mine(&self, shard: ShardId) -> bool {

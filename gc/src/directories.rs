@@ -1,15 +1,15 @@
-//! A cache of directories during one pass, to find the effective snapshot policies.
+//! A cache of directories during one pass, to find the effective snapshot policies and locks.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use eggs_client::ClientError;
+use eggs_proto::retention::RetentionLocks;
 use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply};
 use eggs_proto::{DEPTH_MAX, InodeId, PolicySet, Refusal, SnapshotPolicy};
 
 use crate::cluster::Cluster;
 use crate::pass::unexpected_reply;
-use crate::planning::own_snapshot_policy;
 
 /// Most directories in the cache. Further ones are fetched each time.
 const KNOWN_MAX: usize = 100_000;
@@ -25,9 +25,17 @@ struct Inheritance {
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryCache {
     known: RefCell<BTreeMap<InodeId, Inheritance>>,
+    locks: RetentionLocks,
 }
 
 impl DirectoryCache {
+    pub fn new(locks: RetentionLocks) -> Self {
+        Self {
+            known: RefCell::default(),
+            locks,
+        }
+    }
+
     /// Fetches a directory; `None` if it does not exist.
     pub async fn fetch(
         &self,
@@ -41,7 +49,7 @@ impl DirectoryCache {
             Ok(ShardReply::Directory(info)) => {
                 let mut known = self.known.borrow_mut();
                 if known.len() < KNOWN_MAX {
-                    let own = own_snapshot_policy(&info);
+                    let own = SnapshotPolicy::among(&info.policies);
                     let parent = info.parent;
                     known.insert(dir, Inheritance { parent, own });
                 }
@@ -72,6 +80,23 @@ impl DirectoryCache {
         Err(Refusal::Loop.into())
     }
 
+    /// The longest period of the retention locks above a directory.
+    pub async fn locked_ms(
+        &self,
+        cluster: &impl Cluster,
+        dir: InodeId,
+    ) -> Result<Option<u64>, ClientError> {
+        let (mut at, mut longest) = (dir, None);
+        for _ in 0..DEPTH_MAX {
+            longest = longest.max(self.locks.0.get(&at).map(|lock| lock.keep_ms));
+            if at == InodeId::ROOT || self.locks.0.is_empty() {
+                return Ok(longest);
+            }
+            at = self.inheritance(cluster, at).await?.parent;
+        }
+        Err(Refusal::Loop.into())
+    }
+
     async fn inheritance(
         &self,
         cluster: &impl Cluster,
@@ -84,7 +109,7 @@ impl DirectoryCache {
         let info = self.fetch(cluster, dir).await?.ok_or(Refusal::NotFound)?;
         Ok(Inheritance {
             parent: info.parent,
-            own: own_snapshot_policy(&info),
+            own: SnapshotPolicy::among(&info.policies),
         })
     }
 }

@@ -8,6 +8,7 @@ use eggs_proto::{GroupId, SHARD_COUNT, ShardId};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
+use crate::directories::DirectoryCache;
 use crate::planning::{PassFacts, ShardMemory};
 use crate::shard_visit::{PassContext, usage, visit};
 use crate::stats::PassStats;
@@ -68,7 +69,7 @@ pub async fn run(cluster: &impl Cluster, memory: &mut PassMemory) -> PassResult 
         .any(|outdated| outdated);
     let shared = PassContext {
         cluster,
-        directories: Default::default(),
+        directories: DirectoryCache::new(cluster.retention_locks().await),
         down: Default::default(),
         cluster_changed: changed,
     };

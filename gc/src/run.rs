@@ -11,7 +11,7 @@ use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
 use eggs_proto::founding::{Founding, FoundingRule};
 use eggs_proto::work::WorkKind;
-use eggs_rpc::{ClientLimits, Credentials, FoundingGate, PeerRole};
+use eggs_rpc::{ClientLimits, Credentials, FoundingGate};
 use tokio_util::sync::CancellationToken;
 
 use crate::Args;
@@ -42,7 +42,7 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 
 async fn run(args: Args) -> anyhow::Result<()> {
     let stop = eggs_obs::shutdown_signal().context("listen for signals")?;
-    let credentials = Credentials::from_file(&args.secret_file, PeerRole::Server)?;
+    let credentials = Credentials::of_process(&args.secret_file, args.node())?;
     std::fs::create_dir_all(&args.dir)
         .with_context(|| format!("create directory {}", args.dir.display()))?;
     let metrics = Metrics::new("eggsgc");
@@ -67,6 +67,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let program = node.to_string();
     let rpc = eggs_rpc::Client::new(credentials.clone(), &program, ClientLimits::default());
     let registry = ClusterClient::new(rpc, args.registry.clone());
+    registry.keep_credentials();
     let announcing = announce(registry, member, Condition::default, stop.clone());
     let config = ClientConfig::new(args.registry.clone(), credentials, &program);
     let pace = PassSchedule {

@@ -109,7 +109,8 @@ async fn collect_in_directory(
     }
     found.has_snapshots = true;
     let policy = directories.snapshot_policy(cluster, dir).await?;
-    let mut plan = SnapshotPlan::new(dir, policy, now);
+    let locked_ms = directories.locked_ms(cluster, dir).await?;
+    let mut plan = SnapshotPlan::new(dir, policy, now).locked_for(locked_ms);
     let mut after = None;
     let mut collected = 0;
     loop {
@@ -185,7 +186,10 @@ async fn collect(
                 found.stats.snapshots += 1;
                 found.stats.directories += 1;
             }
-            Ok(CollectResult::Waiting) => found.stats.waiting += 1,
+            // The shard may know of a lock that is newer than this pass.
+            Ok(CollectResult::Waiting) | Err(ClientError::Refused(Refusal::RetentionLocked)) => {
+                found.stats.waiting += 1
+            }
             // Another collector was faster, or a user restored the snapshot.
             Err(ClientError::Refused(Refusal::NoSnapshot | Refusal::NotFound)) => {}
             Err(error) => {

@@ -259,6 +259,7 @@ impl TestCluster {
         let policy = Policy::Snapshot(SnapshotPolicy {
             keep_ms,
             keep_versions,
+            versioned: false,
         });
         self.must(dir.shard(), SetPolicy { dir, policy });
     }

@@ -77,8 +77,9 @@ static void check_question(const struct eggs_writer *w, const char *name)
 
 static void questions(void)
 {
+	struct eggs_block block = { .service = 9, .block = 10, .checksum = 11 };
 	struct eggs_cursor cursor = { .begun = true, .hash = 27, .name_len = 1, .name = "n" };
-	u8 bytes[512], nonce[16], expected[64];
+	u8 bytes[512];
 	struct eggs_writer w;
 
 	ASK("ShardQuery.Lookup", eggs_put_lookup(&w, DIR, "n", 1));
@@ -90,18 +91,10 @@ static void questions(void)
 	ASK("ShardQuery.Extents", eggs_put_extents(&w, FILE_INODE, 2, 1, 4, FILE_INODE));
 	ASK("ShardQuery.DirectoryAtLevel", eggs_put_directory(&w, DIR));
 	ASK("BlockRequest.Read", eggs_put_read(&w, 9, 10, 1, 2));
+	ASK("BlockRequest.ReadKnown", eggs_put_read_known(&w, &block, 1, 2));
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_map(&w);
 	check(w.len == 2 && !memcmp(bytes, "\0\0", 2), "RegistryRequest.Map");
-	/* They pin a server's greeting of versions 1 to 2. */
-	memset(nonce, 3, sizeof(nonce));
-	eggs_writer_init(&w, bytes, sizeof(bytes));
-	eggs_put_hello(&w, nonce, "x");
-	golden("plain.1", 0, expected);
-	expected[0] = EGGS_PROTOCOL_VERSION;
-	expected[1] = EGGS_PROTOCOL_VERSION;
-	expected[2] = 0;
-	check(w.len == 21 && !memcmp(bytes, expected, 21), "Hello");
 	eggs_writer_init(&w, bytes, 4);
 	eggs_put_lookup(&w, DIR, "n", 1);
 	check(w.bad, "a question without room is refused");
@@ -151,10 +144,15 @@ static void changes_of_names(void)
 	      "ShardChange.CreateFile");
 	/* A head, and what follows it. */
 	eggs_writer_init(&w, bytes, sizeof(bytes));
-	eggs_put_change_head(&w, 1, 6, 7);
+	eggs_put_shard_head(&w, 1, &(struct wire_request_id){ 6, 7 }, NULL);
 	golden("ShardRequest.Change", 0, expected);
 	check(w.len == 4 && bytes[0] == 1 && !memcmp(bytes + 1, expected, 3),
 	      "ShardRequest.Change");
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_shard_head(&w, 1, &(struct wire_request_id){ 6, 7 },
+			    &(struct wire_file_place){ wire_file_place_is_writer, .writer = 4 });
+	golden("ShardRequest.ChangePlaced", 0, expected);
+	check(w.len == 6 && !memcmp(bytes + 1, expected, 5), "ShardRequest.ChangePlaced");
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_transaction_head(&w, 6, 7);
 	eggs_put_remove_directory(&w, &entry);
@@ -310,7 +308,6 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 {
 	static const struct eggs_cursor start;
 	struct wire_attributes attributes;
-	struct wire_challenge challenge;
 	struct eggs_outcome outcome;
 	struct wire_block_service_info service;
 	struct eggs_dentry dentry;
@@ -350,7 +347,7 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 	case 9:
 		return eggs_get_pages(&r, 1);
 	case 10:
-		return eggs_get_challenge(&r, &challenge);
+		return eggs_get_recall_reply(&r, &recall);
 	case 11:
 		return eggs_get_done_reply(&r);
 	case 12:
@@ -367,10 +364,8 @@ static int read_as(unsigned int what, const u8 *bytes, size_t len)
 		return eggs_get_written(&r, tag);
 	case 18:
 		return eggs_get_committed_reply(&r, &attributes, &inode);
-	case 19:
-		return eggs_get_conflict_reply(&r, &conflict) == -EAGAIN ? 0 : -EPROTO;
 	default:
-		return eggs_get_recall_reply(&r, &recall);
+		return eggs_get_conflict_reply(&r, &conflict) == -EAGAIN ? 0 : -EPROTO;
 	}
 }
 
@@ -385,7 +380,7 @@ static const char *const answers[] = {
 	"RegistryReply.Map",
 	"CallError.NotLeader",
 	"BlockReply.Pages",
-	"plain.2",
+	"ShardReply.Recall",
 	"ShardReply.Done",
 	"ShardReply.Linked",
 	"ShardReply.Reserved",
@@ -395,7 +390,6 @@ static const char *const answers[] = {
 	"BlockReply.Written",
 	"ShardReply.Committed",
 	"ShardReply.LockConflict",
-	"ShardReply.Recall",
 };
 
 #define ANSWERS (sizeof(answers) / sizeof(answers[0]))

@@ -9,5 +9,4 @@ pending { enum = $1; sub(/\[.*/, "", enum); pending = 0 }
 /r#"/ { inside = 1; next }
 /"#/ { inside = 0 }
 inside && NF == 2 && $2 ~ /^([0-9a-f][0-9a-f])+$/ { printf "\t{ \"%s.%s\", \"%s\" },\n", enum, $1, $2 }
-inside && NF == 1 && $1 ~ /^([0-9a-f][0-9a-f])+$/ { printf "\t{ \"plain.%d\", \"%s\" },\n", ++plain, $1 }
 ' "$@"

@@ -2,10 +2,12 @@
 # SPDX-License-Identifier: GPL-2.0-only
 # The first process of the guest: sets up the network, then runs the commands that test.sh leaves in $WORK/commands, one after the
 # other. The root folder is the host's, and cannot be written.
-export PATH=/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
+export PATH=$PROGRAMS:/usr/sbin:/usr/bin:/sbin:/bin LC_ALL=C
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 mount -t tmpfs tmpfs /mnt
+mount -t tmpfs tmpfs /run
+mount -t tmpfs tmpfs /var/log
 mkdir /mnt/work /mnt/eggs
 mount -t hostfs -o "$WORK" none /mnt/work 2>/dev/null || mount -t 9p -o trans=virtio,version=9p2000.L work /mnt/work
 

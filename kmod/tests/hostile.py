@@ -2,12 +2,15 @@
 # SPDX-License-Identifier: GPL-2.0-only
 """A server that lies: stands between the guest and the servers of the cluster, and changes their answers.
 
-Usage: hostile.py MODE-FILE. The file has the name of one of the functions below, which changes each answer from then on. The guest
-mounts registry=127.0.0.2:10001; the map then names this address for all servers.
+Usage: hostile.py MODE-FILE SECRETS. The file has the name of one of the functions below, which changes each answer from then on. The guest
+mounts registry=127.0.0.2:10001; the map then names this address for all servers. It uses the credentials in the folder SECRETS.
 """
 import asyncio
+import contextlib
+import pathlib
 import random
 import re
+import ssl
 import struct
 import sys
 
@@ -16,6 +19,7 @@ MASK = (1 << 64) - 1
 HELLO, SHARD, REGISTRY = 1, 16, 19
 LISTING, LINKED = 3, 14
 ROOT = 1 << 51
+SECRETS = pathlib.Path(sys.argv[2])
 chance = random.Random(1)
 listings = {}
 listening = set()
@@ -112,15 +116,35 @@ async def answer(reader, writer):
         await writer.drain()
 
 
+def tls_context(side, credential):
+    context = ssl.SSLContext(side)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    context.load_cert_chain(credential)
+    return context
+
+
+async def pose_as(port, as_client):
+    """Returns a context with the credential of the server at that port."""
+    _, writer = await asyncio.open_connection('127.0.0.1', port, ssl=as_client)
+    certificate = ssl.DER_cert_to_PEM_cert(writer.get_extra_info('ssl_object').getpeercert(True))
+    writer.close()
+    credential = next(file for file in SECRETS.rglob('*') if file.is_file() and certificate in file.read_text())
+    context = tls_context(ssl.PROTOCOL_TLS_SERVER, credential)
+    context.num_tickets = 0
+    return context
+
+
 async def listen(port):
     if port in listening:
         return
     listening.add(port)
+    as_client = tls_context(ssl.PROTOCOL_TLS_CLIENT, SECRETS / 'client')
 
     async def serve(reader, writer):
         server = None
         try:
-            from_server, server = await asyncio.open_connection('127.0.0.1', port)
+            from_server, server = await asyncio.open_connection('127.0.0.1', port, ssl=as_client)
             tasks = [asyncio.create_task(copy(reader, server)), asyncio.create_task(answer(from_server, writer))]
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for task in tasks:
@@ -133,7 +157,8 @@ async def listen(port):
             if server:
                 server.close()
 
-    await asyncio.start_server(serve, '127.0.0.2', port)
+    with contextlib.suppress(OSError):  # the map also names servers of HTTP
+        await asyncio.start_server(serve, '127.0.0.2', port, ssl=await pose_as(port, as_client))
 
 
 async def main():

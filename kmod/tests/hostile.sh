@@ -13,11 +13,10 @@ lie() { # HOW COMMAND...
 
 begin_to_lie() {
 	echo honest >"$WORK/hostile"
-	python3 "$here/tests/hostile.py" "$WORK/hostile" >"$WORK/hostile.log" 2>&1 &
+	python3 "$here/tests/hostile.py" "$WORK/hostile" "$WORK/cluster/secret" >"$WORK/hostile.log" 2>&1 &
 	[ -e "$mount/t/many" ] || { mkdir -p "$mount/t/many" && seq -f "$mount/t/many/name-%g" 3000 | xargs touch; } || return
 	head -c 5000000 /dev/urandom >"$mount/t/lies" || return
-	guest "mkdir -p /mnt/lies; for try in {1..50}; do
-	mount -t eggsfs -o registry=127.0.0.2:10001,secret_file=$WORK/cluster/secret/client none /mnt/lies && exit 0; sleep 0.1; done; exit 1"
+	guest "REGISTRY=127.0.0.2:10001 $mounter /mnt/lies retry=30"
 }
 
 at=/

@@ -2,8 +2,19 @@
 # SPDX-License-Identifier: GPL-2.0-only
 # Several hosts use the same files: two mounts of the guest, the FUSE client and eggscli.
 
-check "mount as a second host" guest "mkdir -p hosts/off /mnt/second &&
-	mount -t eggsfs -o registry=127.0.0.1:10001,secret_file=$WORK/cluster/secret/client none /mnt/second"
+mount_identity() {
+	guest "mkdir -p hosts/off" && identity issue second --root /hosts --days 1 "$WORK/second.secret" &&
+		guest "$mounter /mnt/second/hosts secret_file=/mnt/work/second.secret && test \$(ls /mnt/second/hosts) = off"
+}
+check "mount as a second host, with an identity" mount_identity
+# That mount has no connection to the coordinator yet.
+check "a killed helper starts again" guest 'kill -9 "$(grep -lz second.secret $(printf "/proc/%s/cmdline " $(pidof eggscli)) | cut -d/ -f3)" &&
+	mkdir /mnt/second/hosts/{here,there}'
+check "the identity uses files whose shard knows no directory" guest 'set -e; cd /mnt/second/hosts
+	exec 3>here/f; setfattr -n user.a -v b here/f; echo one >&3; exec 3>&-
+	mv here/f there/f; echo two >>there/f
+	ln there/f here/link; rm here/link; chmod 600 there/f
+	echo three | dd of=there/f conv=fsync; grep -x three there/f'
 
 # It stays open during all cases below, which take longer than a draft lasts without renewals.
 check "sync a file and keep it open" guest 'echo old >hosts/open; python3 -c "
@@ -56,4 +67,9 @@ refuses_appends() {
 	grep -q "Read-only" /mnt/error && echo new >hosts/off/f && grep -qx new hosts/off/f'
 }
 check "the policy can forbid appends" refuses_appends
-check "unmount the second host" guest 'umount /mnt/second'
+revoke() {
+	identity revoke second &&
+		guest 'timeout 60 sh -c "while cat /mnt/second/hosts/f >/dev/null; do sleep 0.2; done" 2>&1 | grep "Permission denied"'
+}
+check "a revoked identity gets EACCES" revoke
+check "unmount the second host" guest 'umount /mnt/second/hosts'

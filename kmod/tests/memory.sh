@@ -3,7 +3,7 @@
 # Memory that is refused again and again, in all places where the module asks for it. Takes a module of its own, see ../refuse.h.
 
 load_module() { # FOLDER
-	guest "cd /; umount /mnt/eggs && rmmod eggsfs && insmod /mnt/work/$1/eggsfs.ko" && guest_mount
+	guest "cd /; umount /mnt/eggs && $unload && insmod /mnt/work/$1/eggsfs.ko" && guest_mount
 }
 
 build_refusing() {
@@ -12,7 +12,7 @@ build_refusing() {
 
 # Programs get errors, and the kernel has no complaint: the end of test.sh looks for them.
 refuse_memory() {
-	guest "cd /; mkdir -p /mnt/other; head -c 3000000 /dev/urandom >/mnt/source
+	guest "cd /; head -c 3000000 /dev/urandom >/mnt/source
 for every in 7 19 53 149 401 1103; do
 	echo \$every >/sys/module/eggsfs/parameters/refuse
 	for round in 1 2; do
@@ -25,7 +25,7 @@ for every in 7 19 53 149 401 1103; do
 		flock /mnt/eggs/synced dd if=/mnt/source of=/mnt/eggs/synced bs=40000 count=3 oflag=append conv=notrunc
 		getfattr -d /mnt/eggs/memory
 		rm -r /mnt/eggs/folder
-		mount -t eggsfs -o registry=127.0.0.1:10001,secret_file=$WORK/cluster/secret/client none /mnt/other && umount /mnt/other
+		$mounter /mnt/other && umount /mnt/other
 	done
 done >/mnt/refused.log 2>&1
 echo 0 >/sys/module/eggsfs/parameters/refuse

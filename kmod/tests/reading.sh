@@ -57,9 +57,8 @@ for round in range(3):
             assert not any(ctypes.string_at(end, -size % mmap.PAGESIZE))"'
 check "space is shown" guest 'test "$(stat -f -c %b .)" -gt 0'
 check "a mount can be read-only" guest 'mount -o remount,ro /mnt/eggs && ! touch t/new 2>/dev/null && mount -o remount,rw /mnt/eggs'
-check "the secret is not shown" guest "! grep -rqf $WORK/cluster/secret/client /proc/mounts && ! dmesg | grep -qf $WORK/cluster/secret/client"
-check "a wrong secret is refused" guest "head -c 32 /dev/zero | od -An -v -tx1 | tr -d ' \n' >/mnt/wrong; mkdir -p /mnt/other
-! mount -t eggsfs -o registry=127.0.0.1:10001,secret_file=/mnt/wrong none /mnt/other 2>/dev/null"
+check "the kernel encrypts" guest "grep -E 'TlsCurrTxSw\s+[1-9]' /proc/net/tls_stat && grep -E 'TlsCurrRxSw\s+[1-9]' /proc/net/tls_stat"
+check "a wrong secret is refused" guest "(umask 077; echo wrong >/mnt/wrong); $mounter /mnt/other secret_file=/mnt/wrong; test \$? = 32"
 
 changes() {
 	guest "cat t/small && ls t/later 2>/dev/null"

@@ -9,10 +9,9 @@ check "there are two processors" guest 'test "$(nproc)" = 2'
 check "many processes use the same names" under_load
 # shellcheck disable=SC2016 # for the guest's shell
 mount_and_unmount() {
-	guest 'options=registry=127.0.0.1:10001,secret_file='"$WORK"'/cluster/secret/client
-for job in 1 2 3 4; do
+	guest 'for job in 1 2 3 4; do
 	(mkdir -p /mnt/again.$job && for round in {1..10}; do
-		mount -t eggsfs -o $options none /mnt/again.$job && ls -l /mnt/again.$job/crowd/a >/dev/null && umount /mnt/again.$job || exit 1
+		'"$mounter"' /mnt/again.$job && ls -l /mnt/again.$job/crowd/a >/dev/null && umount /mnt/again.$job || exit 1
 	done) &
 	jobs="$jobs $!"
 done

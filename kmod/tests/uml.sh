@@ -36,7 +36,11 @@ if [ -z "${2:-}" ]; then
 	run -j"${JOBS:-$(nproc)}" modules_prepare
 	: >"$dir/Module.symvers" # there is none; the module is linked when it is loaded
 	mkdir -p "$dir/modules"
-	find package/usr/lib/uml -name fuse.ko -o -name hmac.ko | xargs cp -t "$dir/modules"
+	number=10 # the guest loads them in this order
+	for module in fuse aead cryptomgr crypto_null gf128mul ghash-generic ctr gcm tls; do
+		number=$((number + 1))
+		find package/usr/lib/uml -name "$module.ko" -exec cp {} "$dir/modules/$number-$module.ko" \;
+	done
 	mv package/usr/bin/linux.uml "$dir/linux"
 	rm -r package ./*.deb
 	exit
@@ -54,6 +58,9 @@ fi
 cat "$here/uml.config" "$here/uml-$2.config" >"$dir.source/config"
 export KCONFIG_ALLCONFIG="$dir.source/config"
 run -s allnoconfig
-run -s -j"${JOBS:-$(nproc)}" $target modules_prepare
+# KASAN would check each look into the tables of AES-GCM, for all bytes that the test moves.
+unchecked=$(printf 'KASAN_SANITIZE_%s.o=n ' aes_generic gf128mul ghash-generic ctr algapi)
+# shellcheck disable=SC2086 # several words
+run -s -j"${JOBS:-$(nproc)}" $unchecked $target modules_prepare
 cp "$dir/vmlinux.symvers" "$dir/Module.symvers"
 echo "$key" >"$dir/built-from"

@@ -43,7 +43,7 @@ class Prometheus:
 
     address = '127.0.0.1:9090'
 
-    def __init__(self, directory):
+    def __init__(self, directory, token):
         rules = directory / 'rules.yml'
         rules.write_text(shortened((PARTS / 'rules.yml').read_text()))
         text = (PARTS / 'prometheus.yml').read_text().replace('_interval: 15s', '_interval: 1s')
@@ -52,6 +52,9 @@ class Prometheus:
             text = text.replace(f'10.0.0.{number + 1}:7080', f'127.0.0.1:{HTTP_PORT + number}')
         text = re.sub(r'( +)- url: .*', r'\g<0>\n\1  refresh_interval: 2s', text)
         text = re.sub(r'# (static_configs:|  - targets:|    labels:)', r'\1', text)
+        # The dashboard of eggsrun has no TLS.
+        text = re.sub(r' +tls_config: .*\n', '', text).replace('https', 'http').replace('/etc/prometheus', str(directory))
+        (directory / 'eggsfs.token').write_text(token)
         config = directory / 'prometheus.yml'
         config.write_text(text)
         run('promtool', 'check', 'config', config)
@@ -126,7 +129,7 @@ def main():
     mount_tmpfs(directory, '4G')
     cluster = Cluster(pathlib.Path(sys.argv[1]).resolve(), directory)
     cluster.start()
-    prometheus = Prometheus(directory)
+    prometheus = Prometheus(directory, cluster.cli('metrics-token', 'issue', 'prometheus'))
     try:
         wait_for('silence at the start', prometheus.is_silent, 3)
         told(f'Prometheus found {len(SERVERS)} servers and a mount')

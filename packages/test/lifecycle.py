@@ -32,7 +32,7 @@ systemctl start --all 'eggsshuckle@*' # as the alerts say
 systemctl is-active eggsshuckle@0
 journalctl -u 'eggs*@*' --since today -g 'WARN|ERROR|Failed' | grep eggsgc # its start with the mistake
 mkdir /data
-mount -t eggsfs -o encryption=required,retry=30 eggsfs /data
+mount -t eggsfs -o retry=30 eggsfs /data
 '''
 SERVERS = "systemctl list-units --plain --no-legend --state=active 'eggs*@*'"
 

@@ -6,7 +6,6 @@ use std::str::FromStr;
 
 use eggs_obs::LogFormat;
 use eggs_proto::StorageClass;
-use eggs_rpc::Encryption;
 
 /// Serves the disks of one failure domain.
 #[derive(Clone, Debug, clap::Parser)]
@@ -30,14 +29,13 @@ pub struct Args {
     /// Addresses of the registry, separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
     pub registry: Vec<SocketAddr>,
-    /// File with the cluster secret
+    /// File with the credential of this process, which replaces it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
-    /// Connections to encrypt: `off`, `network` (those from other hosts, if the client can),
-    /// `required` (all; the kernel client is refused) or `metadata` (all but those to
-    /// block servers)
-    #[arg(long, value_name = "WHICH", env = "EGGS_ENCRYPTION", default_value_t)]
-    pub encryption: Encryption,
+    /// Let clients send and receive content without encryption, after the handshake. That saves
+    /// processor time, but the network can then read and alter content. Servers always encrypt
+    #[arg(long, env = "EGGS_CLEAR_CONTENT")]
+    pub clear_content: bool,
     /// A disk, as in `hdd:PATH` or `flash:PATH`; made when missing
     #[arg(long = "disk", required = true)]
     pub disks: Vec<DiskArg>,

@@ -73,6 +73,7 @@ impl ClaimedDisks for ServedDisks {
         present
             .map(|served| DiskClaim {
                 service: served.disk.service(),
+                key: served.disk.label().key.clone(),
                 location: served.standing.location,
                 mark: served.disk.mark(),
                 was_refused: served.standing.is_copy(),

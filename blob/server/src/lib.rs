@@ -15,6 +15,7 @@ mod devices;
 mod disk_claims;
 mod disk_threads;
 mod disks;
+mod identity_reads;
 mod known_disks;
 mod latencies;
 mod memory;

@@ -47,6 +47,16 @@ pub(crate) struct MemoryReservation {
     of: MemoryBudget,
     service: BlockServiceId,
     bytes: u64,
+    /// The same memory in a narrower budget.
+    narrower: Option<Box<Self>>,
+}
+
+impl MemoryReservation {
+    /// Keeps a reservation of a narrower budget as long as this one.
+    pub fn together_with(mut self, narrower: Self) -> Self {
+        self.narrower = Some(Box::new(narrower));
+        self
+    }
 }
 
 /// A request that waits for memory.
@@ -67,6 +77,11 @@ impl MemoryBudget {
         }))
     }
 
+    /// Returns true if a clone or a reservation exists.
+    pub fn is_in_use(&self) -> bool {
+        Arc::strong_count(&self.0) > 1
+    }
+
     /// Reserves memory for a disk if it may have that much now.
     pub fn try_take(
         &self,
@@ -85,6 +100,7 @@ impl MemoryBudget {
             of: self.clone(),
             service,
             bytes,
+            narrower: None,
         })
     }
 

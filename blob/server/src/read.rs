@@ -53,7 +53,7 @@ impl BlockService {
             pages,
         } = wanted;
         let work = WorkKind::Read.asked_by(peer.role);
-        let share = self.share(work, service, pages, deadline).await?;
+        let share = self.share(peer, work, service, pages, deadline).await?;
         let answer = match self.read_cached(wanted)? {
             Some(read) => answer(read, share),
             None => {
@@ -146,6 +146,7 @@ impl BlockService {
     /// Waits for memory for the pages.
     async fn share(
         &self,
+        peer: &Peer,
         work: WorkKind,
         service: BlockServiceId,
         pages: u32,
@@ -164,7 +165,17 @@ impl BlockService {
         } else {
             &self.reading
         };
-        match timeout_at(deadline, budget.take(service, bytes)).await {
+        let taking = async {
+            match &peer.identity {
+                Some(identity) => {
+                    self.identity_reads
+                        .take(&identity.name, budget, service, bytes)
+                        .await
+                }
+                None => budget.take(service, bytes).await,
+            }
+        };
+        match timeout_at(deadline, taking).await {
             Ok(share) => Ok(share?),
             Err(_) => Err(BlockRefusal::Overloaded),
         }

@@ -12,9 +12,10 @@ use eggs_durable::replace_file;
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
 use eggs_proto::founding::FoundingRule;
+use eggs_proto::hello::WireProtection;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_rpc::{
-    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, PeerRole, Server, ServerLimits,
+    ActivityMeter, Client, ClientLimits, Credentials, FoundingGate, Server, ServerLimits,
 };
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -42,8 +43,8 @@ pub fn main(args: Args) -> anyhow::Result<()> {
 async fn run(args: Args) -> anyhow::Result<()> {
     let stop = eggs_obs::shutdown_signal().context("listen for signals")?;
     eggs_obs::raise_file_limit().context("raise the limit of open files")?;
-    let credentials =
-        Credentials::from_file(&args.secret_file, PeerRole::Server)?.encrypting(args.encryption);
+    let node = NodeId::new(ProcessRole::Blocks, args.id);
+    let credentials = Credentials::of_process(&args.secret_file, node)?;
     std::fs::create_dir_all(&args.dir)
         .with_context(|| format!("create directory {}", args.dir.display()))?;
     // After a recovery, the collectors of the lost hosts can no longer connect.
@@ -62,7 +63,10 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let meter = ActivityMeter::default();
     let server = Server::bind(args.listen, credentials.clone(), limits, service.clone())?
         .metered(meter.clone())
-        .encrypting(args.encryption.for_messages(eggs_proto::MessageKind::Block));
+        .protecting_clients(match args.clear_content {
+            true => WireProtection::Clear,
+            false => WireProtection::Encrypted,
+        });
     let mut http_address = None;
     if let Some(address) = args.http {
         let http = HttpServer::bind(address).await?;
@@ -71,7 +75,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     }
     let address = args.advertise.unwrap_or(server.local_addr());
     let member = Member {
-        node: NodeId::new(ProcessRole::Blocks, args.id),
+        node,
         address: address.to_string(),
         groups: Vec::new(),
         services: disks.registrations(),
@@ -89,6 +93,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
         ClientLimits::default(),
     );
     let registry = ClusterClient::new(rpc, args.registry);
+    registry.keep_credentials();
     let cluster = registry.clone();
     service.admit_restricted(move |identity| (cluster.admit(identity), cluster.limits(identity)));
     let cluster = registry.clone();

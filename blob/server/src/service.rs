@@ -20,6 +20,7 @@ use eggs_trace::{OpenStep, TraceContext, name_request};
 use tokio::time::Instant;
 
 use crate::disk_threads::{Overloaded, WorkKind};
+use crate::identity_reads::IdentityReads;
 use crate::latencies::TimedOperation;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::reason;
@@ -58,6 +59,7 @@ pub struct BlockService {
     pub(crate) reading: MemoryBudget,
     /// Reads for repair wait longer, so they must not hold the memory of clients.
     pub(crate) repairing: MemoryBudget,
+    pub(crate) identity_reads: IdentityReads,
     pub(crate) pipes: PipePool,
     writing: MemoryBudget,
     /// The part of `writing` that repair may hold.
@@ -97,6 +99,7 @@ impl BlockService {
                 limits.reading_bytes_max.max(PAYLOAD_BYTES_MAX as usize) as u64
             ),
             repairing: MemoryBudget::new(PAYLOAD_BYTES_MAX.into()),
+            identity_reads: IdentityReads::new(),
             pipes: PipePool::default(),
             writing: MemoryBudget::new(
                 limits.writing_bytes_max.max(PAYLOAD_BYTES_MAX as usize) as u64

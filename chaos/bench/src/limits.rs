@@ -10,8 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use eggs_harness::{TestCluster, program_dir};
 use eggs_proto::MessageKind;
-use eggs_proto::hello::Secret;
-use eggs_rpc::{Answer, ClientLimits, Credentials, Handler, Peer, Request, Server, ServerLimits};
+use eggs_rpc::{Answer, ClientLimits, Handler, Peer, Request, Server, ServerLimits, test_cluster};
 use tokio_util::sync::CancellationToken;
 use xxhash_rust::xxh64::xxh64;
 
@@ -51,13 +50,12 @@ pub async fn of_calls(report: &mut BenchReport) -> Result<()> {
     }
     const CALLS: usize = 2_000;
     let any = ([127, 0, 0, 1], 0).into();
-    let secret = || Secret::new([1; 32]);
     let (limits, stop) = (ServerLimits::default(), CancellationToken::new());
-    let server = Server::bind(any, Credentials::server(secret()), limits, Arc::new(Echo))
+    let server = Server::bind(any, test_cluster::named("blocks0"), limits, Arc::new(Echo))
         .context("bind a server")?;
     let address = server.local_addr();
     let running = tokio::spawn(server.run(stop.clone()));
-    let client = Credentials::client(secret().derive_client());
+    let client = test_cluster::named("client");
     let client = eggs_rpc::Client::new(client, "limits", ClientLimits::default());
     for clients in [1, 64, 256] {
         let (begin, before) = (Instant::now(), cpu::own());

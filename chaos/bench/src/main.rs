@@ -15,6 +15,7 @@ mod data_writes;
 mod dataset;
 mod disk;
 mod failover;
+mod hostile_peers;
 mod huge;
 mod idle;
 mod limits;
@@ -87,7 +88,7 @@ enum BenchCommand {
     /// How long groups are without a leader.
     Failover(failover::FailoverPlan),
     /// The latency of one identity while another one floods the cluster, with and without limits.
-    Tenants,
+    Tenants(tenants::TenantsPlan),
     /// How long collectors take to rebuild one of 16 disks.
     Repair(repair::RepairPlan),
     /// One of the clients of `mount`.
@@ -145,7 +146,9 @@ fn main() -> Result<()> {
         }
         Some(BenchCommand::Failover(plan)) => failover::run(*plan, &runtime, &mut report)?,
         Some(BenchCommand::Repair(plan)) => repair::measure(plan, &runtime, &mut report)?,
-        Some(BenchCommand::Tenants) => tenants::measure(args.seconds, &runtime, &mut report)?,
+        Some(BenchCommand::Tenants(plan)) => {
+            tenants::measure(plan, args.seconds, &runtime, &mut report)?
+        }
         Some(BenchCommand::ClientProcess(client)) => return client.run(),
     }
     if args.json {

@@ -1,5 +1,6 @@
 //! Two identities on one cluster. The quiet one opens a file and reads 4 KiB, again and again. The
-//! loud one has two clients that ask and read as fast as they can.
+//! loud one has two clients that ask and read as fast as they can. In one case it also stalls
+//! requests, beside silent connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -8,9 +9,11 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use eggs_client::{Client, ClientConfig, FollowLast};
 use eggs_harness::{ClusterOptions, TestCluster};
+use eggs_proto::ProcessRole;
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
+use crate::hostile_peers::HostilePeers;
 use crate::report::BenchReport;
 
 const FILE_BYTES: u64 = 200 << 20;
@@ -18,21 +21,33 @@ const READ_BYTES: u64 = 128 << 10;
 const TURNS: u64 = 3;
 /// Shares and limits have reached all processes after this time.
 const SETTLE: Duration = Duration::from_secs(3);
+const UNLIMITED: &str = "--requests=none --bandwidth=none";
+const LIMITED: &str = "--requests=1000 --bandwidth=20M";
+const HOSTILE: &str = "limited, stalling, 5,000 silent connections";
 /// Name, number of loud clients, and their limits.
-const CASES: [(&str, usize, &str); 3] = [
-    ("alone", 0, "--requests=none --bandwidth=none"),
-    ("without limits", 2, "--requests=none --bandwidth=none"),
-    (
-        "limited to 1000/s and 20 MiB/s",
-        2,
-        "--requests=1000 --bandwidth=20M",
-    ),
+const CASES: [(&str, usize, &str); 4] = [
+    ("alone", 0, UNLIMITED),
+    (HOSTILE, 2, LIMITED),
+    ("without limits", 2, UNLIMITED),
+    ("limited to 1000/s and 20 MiB/s", 2, LIMITED),
 ];
+
+#[derive(Clone, Debug, clap::Args)]
+pub struct TenantsPlan {
+    /// Measure only beside stalled requests and silent connections; takes a minute.
+    #[arg(long)]
+    hostile: bool,
+}
 
 /// Requests for metadata, and reads, of the loud identity.
 type FloodCounts = Arc<[AtomicU64; 2]>;
 
-pub fn measure(seconds: u64, runtime: &Runtime, report: &mut BenchReport) -> Result<()> {
+pub fn measure(
+    plan: &TenantsPlan,
+    seconds: u64,
+    runtime: &Runtime,
+    report: &mut BenchReport,
+) -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let (quiet, loud) = (cluster.tenant("quiet")?, cluster.tenant("loud")?);
     for name in ["quiet/file", "loud/file"] {
@@ -40,12 +55,30 @@ pub fn measure(seconds: u64, runtime: &Runtime, report: &mut BenchReport) -> Res
     }
     runtime.block_on(crate::idle::settled(&cluster))?;
     let quiet = runtime.block_on(Client::connect(quiet))?;
+    let map = quiet.cluster().map();
+    let servers = map
+        .nodes
+        .iter()
+        .map(|info| info.node)
+        .filter(|node| !matches!(node.role(), ProcessRole::Gc | ProcessRole::Client));
+    let hostile = HostilePeers {
+        servers: servers
+            .filter_map(|node| quiet.cluster().address(node))
+            .collect(),
+        dashboard: cluster.http(),
+        guest: loud.clone(),
+    };
+    let cases = if plan.hostile { &CASES[..2] } else { &CASES };
     let mut results = CASES.map(|_| (Vec::new(), [0; 2]));
     for _ in 0..TURNS {
-        for ((_, clients, limits), (micros, sums)) in CASES.iter().zip(&mut results) {
+        for ((name, clients, limits), (micros, sums)) in cases.iter().zip(&mut results) {
             cluster.operate(&format!("identity limit loud {limits}"))?;
             let (other_host, counts) = (Runtime::new()?, FloodCounts::default());
             let mut tasks = other_host.block_on(flood(&loud, *clients, &counts))?;
+            if *name == HOSTILE {
+                let _on = other_host.enter();
+                hostile.spawn_tasks(&mut tasks)?;
+            }
             std::thread::sleep(SETTLE);
             counts.iter().for_each(|count| count.store(0, Relaxed));
             micros.extend(runtime.block_on(latencies(&quiet, Duration::from_secs(seconds)))?);
@@ -53,9 +86,15 @@ pub fn measure(seconds: u64, runtime: &Runtime, report: &mut BenchReport) -> Res
             tasks.try_join_next().transpose()?.transpose()?;
         }
     }
-    for ((name, ..), (micros, [requests, reads])) in CASES.iter().zip(results) {
+    let normal = p99(&mut results[0].0);
+    for ((name, ..), (mut micros, [requests, reads])) in cases.iter().zip(results) {
         let rate = |count: u64| count as f64 / (TURNS * seconds) as f64;
         report.under(name);
+        report.add(
+            "p99 compared with alone",
+            p99(&mut micros) / normal,
+            "times",
+        );
         report.percentiles("the quiet identity", micros);
         report.add("the loud one asks", rate(requests), "/s");
         report.add(
@@ -65,6 +104,13 @@ pub fn measure(seconds: u64, runtime: &Runtime, report: &mut BenchReport) -> Res
         );
     }
     Ok(())
+}
+
+fn p99(micros: &mut [u32]) -> f64 {
+    micros.sort_unstable();
+    micros
+        .get(micros.len() * 99 / 100)
+        .map_or(f64::NAN, |found| f64::from(*found))
 }
 
 /// Starts tasks that end only with an error.

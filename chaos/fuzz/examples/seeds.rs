@@ -517,8 +517,7 @@ fn frames() -> Vec<Vec<u8>> {
     let hello = Hello {
         version_min: PROTOCOL_VERSION_MIN,
         version_max: PROTOCOL_VERSION,
-        role: PeerRole::Client,
-        nonce: [5; 16],
+        founding: None,
         program: "eggscli".into(),
     };
     let body = encode(&hello);

@@ -1,6 +1,6 @@
 //! Headers and handshakes, which an unauthenticated connection can send.
 
-use eggs_proto::hello::{Challenge, Confirm, Hello, Welcome};
+use eggs_proto::hello::{Hello, Welcome};
 use eggs_proto::{HEADER_BYTES, Header, encode_steps, take_steps};
 
 use crate::messages::read;
@@ -28,7 +28,7 @@ fn steps(bytes: &[u8]) {
 
 fn hello(bytes: &[u8]) {
     read::<Hello>(bytes);
-    read::<Challenge>(bytes);
-    read::<Confirm>(bytes);
+    read::<eggs_proto::authority::AuthorityRequest>(bytes);
+    read::<eggs_proto::credential::CertificateClaims>(bytes);
     read::<Welcome>(bytes);
 }

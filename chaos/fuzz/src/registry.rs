@@ -51,6 +51,7 @@ fn command_of(
         | RegistryRequest::Settings
         | RegistryRequest::LastKnown
         | RegistryRequest::LostProcesses
+        | RegistryRequest::Dashboard { .. }
         | RegistryRequest::Work
         | RegistryRequest::Data
         | RegistryRequest::Position { .. }
@@ -58,6 +59,7 @@ fn command_of(
         | RegistryRequest::Clock { .. }
         | RegistryRequest::RateShare { .. }
         | RegistryRequest::Identities
+        | RegistryRequest::Certificates
         | RegistryRequest::RenewIdentity { .. } => None,
         RegistryRequest::NoteRecovery { id, plan } => {
             Some((Some(id), RegistryCommand::NoteRecovery(plan)))
@@ -160,6 +162,9 @@ fn command_of(
         }
         RegistryRequest::ChangeSetting { id, change } => {
             Some((Some(id), RegistryCommand::ChangeSetting(change)))
+        }
+        RegistryRequest::ChangeCertificates { id, change } => {
+            Some((Some(id), RegistryCommand::ChangeCertificates(change)))
         }
         RegistryRequest::RevokeIdentity { id, name } => {
             Some((Some(id), RegistryCommand::RevokeIdentity { name }))

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use eggs_client::{Client, ClientConfig, ReadFrom};
 use eggs_proto::hello::PeerRole;
-use eggs_rpc::{Credentials, Encryption};
+use eggs_rpc::Credentials;
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{Pid, Signal, kill_process};
@@ -37,8 +37,8 @@ pub struct ClusterOptions<'a> {
     pub data: Option<&'a Path>,
     /// Seconds between two checks of metadata state. `None` means the default.
     pub check_seconds: Option<u32>,
-    /// Connections that the servers encrypt. `None` means those of `EGGS_ENCRYPTION`.
-    pub encryption: Option<Encryption>,
+    /// Whether the block servers get `--clear-content`.
+    pub clear_content: bool,
 }
 
 impl ClusterOptions<'_> {
@@ -71,7 +71,7 @@ pub struct TestCluster {
     args: Vec<String>,
     small_disks: Vec<SmallDisk>,
     check_seconds: Option<u32>,
-    encryption: Option<Encryption>,
+    clear_content: bool,
 }
 
 impl TestCluster {
@@ -119,7 +119,7 @@ impl TestCluster {
             http_port,
             args,
             check_seconds: options.check_seconds,
-            encryption: options.encryption,
+            clear_content: options.clear_content,
         })
     }
 
@@ -135,8 +135,8 @@ impl TestCluster {
         if let Some(seconds) = self.check_seconds {
             command.env("EGGS_CHECK_SECONDS", seconds.to_string());
         }
-        if let Some(encryption) = self.encryption {
-            command.env("EGGS_ENCRYPTION", encryption.to_string());
+        if self.clear_content {
+            command.env("EGGS_CLEAR_CONTENT", "true");
         }
         command
     }

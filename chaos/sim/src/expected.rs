@@ -420,6 +420,18 @@ pub const RACES: &[(&str, &str)] = &[
 /// Refusals that no simulation can reach, with reasons.
 pub const UNREACHABLE_REFUSALS: &[(&str, &str)] = &[
     (
+        "ShortensRetention",
+        "only real leaders guard retention: the process test old_versions",
+    ),
+    (
+        "RetentionLocked",
+        "only real leaders guard retention: the process test old_versions",
+    ),
+    (
+        "CrossesRetention",
+        "only real leaders guard retention: the process test old_versions",
+    ),
+    (
         "MetadataFull",
         "the disks under metadata have no size: a process test fills them",
     ),

@@ -32,6 +32,7 @@ impl World {
         let policy = Policy::Snapshot(SnapshotPolicy {
             keep_ms: Some(self.oracle.keep_ms_min),
             keep_versions: None,
+            versioned: false,
         });
         let dir = InodeId::ROOT;
         let id = RequestId {
@@ -67,6 +68,7 @@ impl World {
         let limits = Some(QuotaLimits {
             bytes_max: None,
             files_max: Some(self.random.between(3, 40)),
+            counts_old: false,
         });
         let command = RegistryCommand::SetQuota { dir, limits };
         let node = NodeId::new(ProcessRole::Registry, 0);

@@ -392,6 +392,7 @@ impl World {
             | RegistryRequest::LastKnown
             | RegistryRequest::NoteRecovery { .. }
             | RegistryRequest::LostProcesses
+            | RegistryRequest::Dashboard { .. }
             | RegistryRequest::Work
             | RegistryRequest::Data
             | RegistryRequest::NoteData { .. }
@@ -402,6 +403,8 @@ impl World {
             | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::RenewIdentity { .. }
+            | RegistryRequest::Certificates
+            | RegistryRequest::ChangeCertificates { .. }
             | RegistryRequest::Disks => {
                 let answer = self.registry_read(to, &request);
                 return self.respond(to, caller, Response::Registry(answer));
@@ -448,6 +451,7 @@ impl World {
             | RegistryRequest::LastKnown
             | RegistryRequest::NoteRecovery { .. }
             | RegistryRequest::LostProcesses
+            | RegistryRequest::Dashboard { .. }
             | RegistryRequest::Work
             | RegistryRequest::Data
             | RegistryRequest::NoteData { .. }
@@ -461,6 +465,8 @@ impl World {
             | RegistryRequest::ChangeSetting { .. }
             | RegistryRequest::RevokeIdentity { .. }
             | RegistryRequest::RenewIdentity { .. }
+            | RegistryRequest::Certificates
+            | RegistryRequest::ChangeCertificates { .. }
             | RegistryRequest::MetricsAddress { .. }
             | RegistryRequest::Pace { .. }
             | RegistryRequest::Describe { .. }

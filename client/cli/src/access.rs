@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientConfig, ReadCache, credentials};
 use eggs_cluster::ClusterClient;
-use eggs_proto::hello::Secret;
-use eggs_proto::sign_in::DashboardRole;
 use eggs_rpc::{ClientLimits, Credentials, PeerRole};
 
 use crate::args::Args;
@@ -51,11 +49,6 @@ pub(crate) async fn connect(args: &Args) -> Result<Client, VerbFailure> {
         VerbFailure::remote("reach", format!("the cluster at {}", args.registry), &error)
     })?;
     known.write(&client.map());
-    if args.cluster_secret_file().is_none() {
-        let file = client_secret_file(args, &addresses(&args.registry)?)?;
-        // The old credential is valid for as long again, so the next command may succeed.
-        let _ = client.renew_credential(&file).await;
-    }
     Ok(client)
 }
 
@@ -75,10 +68,10 @@ fn cache(args: &Args) -> Result<Option<ReadCache>, VerbFailure> {
 pub(crate) fn cluster(args: &Args) -> Option<u64> {
     let path = args.cluster_secret_file()?;
     let credentials = Credentials::from_file(path, PeerRole::Server).ok()?; // it was read before
-    credentials.cluster_id()
+    Some(credentials.current().trust().cluster)
 }
 
-fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
+pub(crate) fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
     let mut all = Vec::new();
     for part in text
         .split(',')
@@ -114,20 +107,6 @@ fn client_secret_file(args: &Args, registry: &[SocketAddr]) -> Result<PathBuf, V
         Some(path) => Ok(path.clone()),
         None => default_secret(args, registry),
     }
-}
-
-/// Returns the secret that the command line names, and what it allows on the dashboard.
-pub(crate) fn dashboard_secret(args: &Args) -> Result<(DashboardRole, Secret), VerbFailure> {
-    let (role, path) = match args.cluster_secret_file() {
-        Some(path) => (DashboardRole::Operator, path.to_owned()),
-        None => {
-            let registry = addresses(&args.registry)?;
-            (DashboardRole::User, client_secret_file(args, &registry)?)
-        }
-    };
-    let secret = eggs_rpc::read_secret(&path);
-    let secret = secret.map_err(|error| VerbFailure::new(ExitStatus::Failed, error.to_string()))?;
-    Ok((role, secret))
 }
 
 /// The secret that `eggsrun` published. Without one, the error says whether a cluster runs at all.

@@ -1,6 +1,8 @@
 //! The command line.
 
 mod clock;
+mod dashboard;
+mod policy;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -15,13 +17,16 @@ use eggs_proto::{BlockServiceId, InodeKind, NodeId, ServiceState};
 use glob::Pattern;
 
 use crate::format::disk::{parse_service, parse_state};
-use crate::format::policy::{ExtentRows, PolicyName, parse_age, parse_keep, parse_rows};
 use crate::format::size::{parse_count, parse_size};
 use crate::format::time::{PointInTime, parse_when};
 use crate::host_cluster::CLUSTER_FILE;
+use crate::kernel::KernelVerb;
 use crate::meta::MetaVerb;
+use crate::verbs::{AuthorityVerb, SecretVerb};
 pub use clock::ClockVerb;
-pub use settings::{AuditVerb, ConvertArguments, GcVerb, LimitArguments};
+pub use dashboard::{MetricsTokenVerb, SignInArguments};
+pub use policy::{PolicyValue, PolicyVerb, PurgeArguments, RetentionTime, RetentionVerb};
+pub use settings::{AuditVerb, ConvertArguments, GcVerb, LimitArguments, OperatorSecret};
 
 /// Works with the files of an EggsFS cluster.
 ///
@@ -103,18 +108,26 @@ impl Args {
         {
             return cluster_secret_file.as_deref();
         }
-        if let CliVerb::SignIn {
-            cluster_secret_file,
-            ..
-        } = &self.verb
-        {
-            return cluster_secret_file.as_deref();
+        if let CliVerb::SignIn(arguments) = &self.verb {
+            return arguments.cluster_secret_file.as_deref();
+        }
+        if let CliVerb::MetricsToken(verb) = &self.verb {
+            return Some(verb.cluster_secret_file());
+        }
+        if let CliVerb::Policy(verb) = &self.verb {
+            return verb.cluster_secret_file();
+        }
+        if let CliVerb::Retention(verb) = &self.verb {
+            return Some(verb.cluster_secret_file());
         }
         if let CliVerb::Gc(verb) = &self.verb {
             return verb.cluster_secret_file();
         }
         if let CliVerb::Audit(verb) = &self.verb {
             return verb.cluster_secret_file();
+        }
+        if let CliVerb::Authority(verb) = &self.verb {
+            return Some(verb.cluster_secret_file());
         }
         if let CliVerb::Identity(verb) = &self.verb {
             return Some(verb.cluster_secret_file());
@@ -167,24 +180,6 @@ fn parse_kind(text: &str) -> Result<InodeKind, &'static str> {
         "l" => Ok(InodeKind::Symlink),
         _ => Err("give f, d or l"),
     }
-}
-
-/// Which secret to make.
-#[derive(Debug, Subcommand)]
-pub enum SecretVerb {
-    /// Make the secret of a new cluster, which all its servers need. Keep a copy: without it the
-    /// cluster cannot start. It does not encrypt the disks; LUKS does.
-    New {
-        /// A file that does not exist; for its owner alone.
-        file: PathBuf,
-    },
-    /// Make the secret that clients need, which follows from the cluster's.
-    Client {
-        /// The file with the cluster secret.
-        cluster: PathBuf,
-        /// A file that does not exist; for its owner alone.
-        file: PathBuf,
-    },
 }
 
 /// What to do.
@@ -366,12 +361,18 @@ pub enum CliVerb {
     /// Show or change how a directory keeps its files.
     #[command(subcommand)]
     Policy(PolicyVerb),
+    /// Lock the retention of old versions, or purge old versions.
+    #[command(subcommand)]
+    Retention(RetentionVerb),
     /// Show or change how much fits into a directory.
     #[command(subcommand)]
     Quota(QuotaVerb),
     /// Show or change extended attributes.
     #[command(subcommand)]
     Xattr(XattrVerb),
+    /// Help the kernel client with its credential and its connections. `mount.eggsfs` runs this.
+    #[command(subcommand)]
+    Kernel(KernelVerb),
     /// Show old versions of what is or was in a directory.
     Snapshots {
         /// The directory.
@@ -467,19 +468,17 @@ pub enum CliVerb {
         #[command(subcommand)]
         verb: MetaVerb,
     },
-    /// Print a code with which a browser signs in to the dashboard, within ten minutes.
-    SignIn {
-        /// Address of the dashboard, to print a link instead.
-        #[arg(value_name = "URL")]
-        dashboard: Option<String>,
-        /// File with the cluster secret, to manage disks as well (secret/cluster in the directory
-        /// of eggsrun).
-        #[arg(long, value_name = "FILE", env = "EGGS_CLUSTER_SECRET_FILE")]
-        cluster_secret_file: Option<PathBuf>,
-    },
-    /// Make files with secrets, for a cluster that is started by hand.
+    /// Print a code with which a browser signs in to the dashboard, once and within ten minutes.
+    SignIn(SignInArguments),
+    /// Let Prometheus and scripts read metrics and status. Needs the cluster secret.
+    #[command(subcommand)]
+    MetricsToken(MetricsTokenVerb),
+    /// Make and show the secret files of processes and clients.
     #[command(subcommand)]
     Secret(SecretVerb),
+    /// Admit hosts, revoke credentials, and replace the authority. Needs the cluster secret.
+    #[command(subcommand)]
+    Authority(AuthorityVerb),
     /// Give restricted clients access to parts of the file system. Needs the cluster secret.
     #[command(subcommand)]
     Identity(IdentityVerb),
@@ -595,9 +594,12 @@ pub enum QuotaVerb {
     Set {
         /// The directory.
         path: OsString,
-        /// Most bytes of files, as in 10T. Old versions do not count.
+        /// Most bytes of files, as in 10T.
         #[arg(long, value_name = "SIZE", value_parser = parse_size, required_unless_present = "files")]
         bytes: Option<u64>,
+        /// Count the bytes of old versions, too. Deleting then makes no room until they expire.
+        #[arg(long, requires = "bytes")]
+        count_old: bool,
         /// Most files, symlinks and directories, as in 1M for a million.
         #[arg(long, value_name = "NUMBER", value_parser = parse_count)]
         files: Option<u64>,
@@ -710,83 +712,3 @@ impl IdentityVerb {
         }
     }
 }
-
-/// What to do with policies.
-#[derive(Debug, Subcommand)]
-pub enum PolicyVerb {
-    /// Show all policies that are set on any directory.
-    List,
-    /// Show the policies that apply, and which are set on the directory itself.
-    Get {
-        /// The directory.
-        path: OsString,
-    },
-    /// Set a policy for a directory and everything below it.
-    Set {
-        /// The directory.
-        path: OsString,
-        /// The policy.
-        #[command(subcommand)]
-        policy: PolicyValue,
-    },
-    /// Inherit a policy again.
-    Clear {
-        /// The directory.
-        path: OsString,
-        /// Which.
-        kind: PolicyName,
-    },
-}
-
-/// A policy to be set.
-#[derive(Debug, Subcommand)]
-pub enum PolicyValue {
-    /// How long old versions are kept.
-    Snapshot {
-        /// How long after removal or replacement, as in 10s, 5m, 12h, 30d; `forever`.
-        #[arg(long, value_parser = parse_keep, default_value = "forever")]
-        keep: RetentionTime,
-        /// At most this many old versions of a name.
-        #[arg(long)]
-        versions: Option<u32>,
-    },
-    /// Erasure scheme by extent size.
-    Extent {
-        /// As in 64K=1+4,1M=4+4,20M=10+4.
-        #[arg(value_parser = parse_rows)]
-        rows: ExtentRows,
-    },
-    /// Class of disk by extent size.
-    Class {
-        /// Extents up to this size go to flash, as in 1M.
-        #[arg(value_parser = parse_size)]
-        flash_max: u64,
-    },
-    /// When files move from flash to hard disks.
-    Hdd {
-        /// How long after their creation, as in 12h, 30d; `never`.
-        #[arg(long, value_name = "AGE", value_parser = parse_age)]
-        after: RetentionTime,
-    },
-    /// How mounts let programs change files.
-    Edit {
-        /// What programs may do to a file that has content.
-        state: crate::format::policy::EditState,
-    },
-    /// Data bytes of one stripe.
-    Stripe {
-        /// As in 1M.
-        #[arg(value_parser = parse_size)]
-        size: u64,
-    },
-    /// Largest file that is kept in the metadata.
-    Inline {
-        /// As in 4K.
-        #[arg(value_parser = parse_size)]
-        size: u64,
-    },
-}
-
-/// How long files are kept, in milliseconds; `None` for ever.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RetentionTime(pub Option<u64>);

@@ -80,6 +80,18 @@ impl VerbFailure {
     }
 }
 
+impl From<eggs_rpc::CredentialsError> for VerbFailure {
+    fn from(error: eggs_rpc::CredentialsError) -> Self {
+        Self::new(ExitStatus::Failed, error.to_string())
+    }
+}
+
+impl From<eggs_rpc::BadCredential> for VerbFailure {
+    fn from(error: eggs_rpc::BadCredential) -> Self {
+        Self::new(ExitStatus::Failed, error.to_string())
+    }
+}
+
 /// Advice for the user. Empty, or begins with `; `.
 fn advice(error: &ClientError) -> &'static str {
     match error {
@@ -103,6 +115,9 @@ fn advice(error: &ClientError) -> &'static str {
             }
             Refusal::NoSnapshot => "; see `eggscli history`",
             Refusal::Forbidden => "; this needs the cluster secret",
+            Refusal::ShortensRetention => "; give --cluster-secret-file",
+            Refusal::RetentionLocked => "; `eggscli retention list` shows the locks",
+            Refusal::CrossesRetention => "; copy it with `eggscli cp` instead",
             Refusal::Denied(_) => "; ask your operator for the rights",
             Refusal::WrongShard
             | Refusal::BadCookie
@@ -128,7 +143,7 @@ fn advice(error: &ClientError) -> &'static str {
             }
         }
         ClientError::Unauthorized { .. } => {
-            "; --secret-file needs this cluster's secret, or a valid credential of an identity"
+            "; `eggscli secret show FILE` says what a secret file is, and your operator can issue a new one"
         }
         ClientError::Block { .. } | ClientError::UnknownService(_) => {
             "; `eggscli status` shows which disks are missing"

@@ -12,6 +12,7 @@ mod context;
 mod failure;
 mod format;
 mod host_cluster;
+mod kernel;
 mod known_registry;
 mod meta;
 mod output;

@@ -6,7 +6,7 @@ use indicatif::ProgressBar;
 use rustix::fs::FileType;
 use serde_json::Value;
 
-use crate::failure::VerbFailure;
+use crate::failure::{ExitStatus, VerbFailure};
 use crate::progress;
 
 /// Text or JSON.
@@ -72,6 +72,21 @@ impl VerbOutput {
     pub(crate) fn finish(mut self) -> Result<(), VerbFailure> {
         self.stdout.flush().map_err(|error| failed(&error))
     }
+}
+
+/// Prints the result of a verb, as lines or as JSON.
+pub(crate) fn print_report(
+    format: OutputFormat,
+    lines: &[String],
+    json: &Value,
+) -> Result<ExitStatus, VerbFailure> {
+    let mut output = VerbOutput::new();
+    match format {
+        OutputFormat::Text => output.lines(lines)?,
+        OutputFormat::Json => output.json(json)?,
+    }
+    output.finish()?;
+    Ok(ExitStatus::Fine)
 }
 
 fn failed(error: &io::Error) -> VerbFailure {

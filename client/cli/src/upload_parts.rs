@@ -72,6 +72,7 @@ impl<'a> UploadParts<'a> {
         let both = QuotaCharge {
             bytes: 2 * u128::from(size),
             files: count + 1,
+            old_bytes: 0,
         };
         let (device, inode) = (source.dev(), source.ino());
         let changed = (source.ctime(), source.ctime_nsec());

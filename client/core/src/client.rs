@@ -65,8 +65,8 @@ impl Client {
     /// Connects to a cluster and fetches the cluster map from the registry.
     ///
     /// Fails after [`ClientConfig::connect_timeout`] with [`ClientError::Unreachable`] or
-    /// [`ClientError::Deadline`]. Fails with [`ClientError::Unauthorized`] if the cluster has
-    /// another secret.
+    /// [`ClientError::Deadline`]. Fails with [`ClientError::Unauthorized`] if the cluster does not
+    /// accept the credential. The client renews its credential by itself, and replaces its file.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
         let limits = ClientLimits::default();
         let rpc = eggs_rpc::Client::new(config.credentials.clone(), &config.program, limits);
@@ -98,6 +98,13 @@ impl Client {
             config,
         });
         inner.cluster.refresh(connect_timeout).await?;
+        // A server process keeps its credential by itself.
+        if inner.config.credentials.holder().process_role().is_none() {
+            if let Err(error) = inner.cluster.check_in().await {
+                tracing::debug!(%error, "cannot check the credential; the next check follows soon");
+            }
+            inner.cluster.keep_credentials();
+        }
         if inner.config.credentials.identity().is_some() {
             inner.cluster.keep_to_limits().await;
         }

@@ -113,7 +113,6 @@ mod places;
 mod raw;
 mod read;
 mod read_from;
-mod renewal;
 mod reports;
 mod size;
 mod write;

@@ -398,7 +398,10 @@ impl Filesystem for FuseAdapter {
         lock_owner: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        let request = MountRequest::of_file(MountOperation::Write, req, fh);
+        let mut request = MountRequest::of_file(MountOperation::Write, req, fh);
+        if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
+            request = request.for_opener(&self.fs.handles, fh);
+        }
         let caller = self.caller(req);
         let write = WriteRequest {
             handle: fh.0,
@@ -448,7 +451,8 @@ impl Filesystem for FuseAdapter {
         _flush: bool,
         reply: ReplyEmpty,
     ) {
-        let request = MountRequest::of_file(MountOperation::Release, req, fh);
+        let request = MountRequest::of_file(MountOperation::Release, req, fh)
+            .for_opener(&self.fs.handles, fh);
         self.at_once(request, &[], |fs| async move {
             fs.release(fh.0).await;
             reply.ok();

@@ -20,7 +20,7 @@ use eggs_proto::cdc::EntryName;
 /// Block size of `statfs`, in bytes.
 pub(crate) const STATFS_BYTES: u32 = 4096;
 /// The kernel's number for users and groups that have none.
-const OVERFLOW_ID: u32 = 65534;
+pub(crate) const OVERFLOW_ID: u32 = 65534;
 /// Inode numbers are never used again.
 pub(crate) const GENERATION: Generation = Generation(0);
 

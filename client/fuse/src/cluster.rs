@@ -172,9 +172,14 @@ impl Cluster {
     /// Refuses if a quota has no room for this many more bytes and files in a directory.
     pub(crate) async fn check_quota(&self, dir: InodeId, bytes: u64, files: u64) -> FsResult<()> {
         let bytes = bytes.into();
-        let checked = self
-            .client
-            .check_quota(self.inside(dir), QuotaCharge { bytes, files });
+        let checked = self.client.check_quota(
+            self.inside(dir),
+            QuotaCharge {
+                bytes,
+                files,
+                old_bytes: 0,
+            },
+        );
         checked.await.map_err(told)
     }
 

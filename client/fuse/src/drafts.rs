@@ -61,7 +61,7 @@ impl FileSystem {
         let (file, cookie, owner) = (draft.file, draft.cookie, draft.terms.owner);
         let saved = Arc::new(tokio::sync::Mutex::new(draft));
         let (fs, renewed) = (self.clone(), saved.clone());
-        let keeper = tokio::spawn(async move {
+        let keeper = tokio::spawn(eggs_trace::inherit(async move {
             sleep(LISTEN_AFTER).await;
             let _listener = fs.listen(file.shard(), owner);
             loop {
@@ -74,7 +74,7 @@ impl FileSystem {
                     Err(error) => tracing::debug!(%file, %error, "cannot renew a draft"),
                 }
             }
-        });
+        }));
         KeptDraft {
             file,
             cookie,

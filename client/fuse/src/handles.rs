@@ -23,6 +23,8 @@ pub(crate) struct FileHandle {
     pub(crate) node: Arc<FileNode>,
     /// Whether it may write. Such a handle bypasses the kernel's page cache.
     pub(crate) writes: bool,
+    /// The user who opened it, for the audit log.
+    pub(crate) opener: Option<u32>,
     pub(crate) reader: HandleReader,
 }
 

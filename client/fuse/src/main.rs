@@ -192,7 +192,6 @@ async fn connect(
         () = stop.cancelled() => return Ok(None),
     };
     let client = connected.with_context(|| format!("the cluster at {first} cannot be used"))?;
-    client.keep_credential(secret);
     Ok(Some(client))
 }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 use eggs_trace::TraceContext;
 use fuser::{FileHandle, Request};
 
+use crate::handles::HandleTable;
 use crate::mount_metrics;
 
 macro_rules! operations {
@@ -72,7 +73,8 @@ impl MountRequest {
         Self {
             operation,
             process: request.pid(),
-            context: TraceContext::new(eggs_trace::new_id()),
+            context: TraceContext::new(eggs_trace::new_id())
+                .for_user(request.uid().unwrap_or(crate::answers::OVERFLOW_ID)),
             began: Instant::now(),
         }
     }
@@ -80,8 +82,18 @@ impl MountRequest {
     /// A request for an open file. All of them have the same id.
     pub(crate) fn of_file(operation: MountOperation, request: &Request, file: FileHandle) -> Self {
         let mut new = Self::new(operation, request);
-        new.context = TraceContext::new(eggs_trace::id_of_file(file.0));
+        new.context = TraceContext::new(eggs_trace::id_of_file(file.0))
+            .for_user(request.uid().unwrap_or(crate::answers::OVERFLOW_ID));
         new
+    }
+
+    /// Attributes the request to the user who opened the file. The kernel sends a release, and
+    /// pages that it writes back, with user id 0.
+    pub(crate) fn for_opener(mut self, handles: &HandleTable, file: FileHandle) -> Self {
+        if let Some(uid) = handles.file(file.0).ok().and_then(|open| open.opener) {
+            self.context = self.context().for_user(uid);
+        }
+        self
     }
 
     /// The context for the tasks that answer the request.

@@ -180,9 +180,11 @@ impl ObjectTree {
     async fn is_managed(&self, dir: InodeId) -> Result<bool, ClientError> {
         let origins = self.client.policy_origins(dir).await?;
         let quotas = self.client.quotas(dir).await?;
+        let policy = self.client.policies(dir).await?.snapshot;
         Ok(origins.values().any(|origin| *origin == dir)
             || quotas.iter().any(|one| one.quota.dir == dir)
-            || self.client.policies(dir).await?.snapshot.keep_ms.is_none())
+            || policy.versioned
+            || policy.keep_ms.is_none())
     }
 
     /// Returns true for an implicit directory without a record.

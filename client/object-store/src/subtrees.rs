@@ -1,7 +1,7 @@
 //! Directories directly below a tree: buckets.
 
 use eggs_client::ClientError;
-use eggs_proto::{FileTime, LIST_ENTRIES_MAX, PolicyKind, Refusal};
+use eggs_proto::{FileTime, LIST_ENTRIES_MAX, Policy, Refusal, SnapshotPolicy};
 
 use crate::key::text_of;
 use crate::object_error::failed;
@@ -70,14 +70,18 @@ impl ObjectTree {
         if tree.versioning == Versioning::Off {
             return Ok(());
         }
-        // What the removed directory still holds may expire now.
-        match self
-            .client
-            .clear_policy(tree.root, PolicyKind::Snapshot)
-            .await
-        {
+        // What the removed directory still holds may expire now. Its retention stays.
+        let end_hold = async {
+            let known = self.client.policies(tree.root).await?.snapshot;
+            let policy = Policy::Snapshot(SnapshotPolicy {
+                versioned: false,
+                ..known
+            });
+            self.client.set_policy(tree.root, policy).await
+        };
+        match end_hold.await {
             Err(ClientError::Refused(Refusal::Denied(_) | Refusal::NotFound)) => Ok(()),
-            cleared => cleared.map_err(failed(key)),
+            ended => ended.map_err(failed(key)),
         }
     }
 }

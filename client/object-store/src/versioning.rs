@@ -12,10 +12,6 @@ use crate::object_version::BadVersion;
 use crate::{FoundObject, ObjectError, ObjectTree, ObjectVersion};
 
 const SETTING: &str = "versioning";
-const KEEP_ALL: SnapshotPolicy = SnapshotPolicy {
-    keep_ms: None,
-    keep_versions: None,
-};
 
 /// Whether the old versions of a tree's objects belong to its clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,18 +120,23 @@ impl ObjectTree {
         Ok(Self { versioning, ..self })
     }
 
-    /// Switches versioning on, or suspends it. The directory gets the policy to keep old versions
-    /// for ever.
+    /// Switches versioning on, or suspends it. The directory keeps its retention, and holds each
+    /// version beyond that until a client discards it.
     ///
     /// An identity sets no policies and discards no versions. So it can only switch versioning on,
-    /// and only where an operator has set that policy.
+    /// and only where the policy keeps all versions already.
     pub async fn change_versioning(&self, change: VersioningChange) -> Result<(), ObjectError> {
         let (client, root) = (&self.client, self.root);
         let keep_all = async {
-            match client.set_policy(root, Policy::Snapshot(KEEP_ALL)).await {
+            let known = client.policies(root).await?.snapshot;
+            let keeps_all = known.versioned || (known.keep_ms, known.keep_versions) == (None, None);
+            let policy = SnapshotPolicy {
+                versioned: true,
+                ..known
+            };
+            match client.set_policy(root, Policy::Snapshot(policy)).await {
                 Err(ClientError::Refused(Refusal::Denied(_)))
-                    if change == VersioningChange::Enable
-                        && client.policies(root).await?.snapshot == KEEP_ALL => {}
+                    if change == VersioningChange::Enable && keeps_all => {}
                 set => set?,
             }
             // The time of this change is that of the cluster, as are those of versions.

@@ -261,8 +261,6 @@ fn read_credentials(
     Credentials::from_file(&path, PeerRole::Client).map_err(|error| match error {
         CredentialsError::Read { source, .. } => source.into(),
         CredentialsError::Exposed { .. } => PyPermissionError::new_err(error.to_string()),
-        CredentialsError::Malformed { .. }
-        | CredentialsError::Identity { .. }
-        | CredentialsError::Encryption(_) => PyValueError::new_err(error.to_string()),
+        CredentialsError::Malformed { .. } => PyValueError::new_err(error.to_string()),
     })
 }

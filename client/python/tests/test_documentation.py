@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import importlib.metadata
+import json
 import re
 from pathlib import Path
 
@@ -10,6 +12,11 @@ import pytest
 import eggsfs
 
 DOCS = Path(__file__).parents[3] / "docs/use/python.md"
+
+
+def test_the_wheel_has_a_bill_of_materials() -> None:
+    (sbom,) = (file for file in importlib.metadata.files("eggsfs") or [] if file.parent.name == "sboms")
+    assert "rustls" in {component["name"] for component in json.loads(sbom.read_text())["components"]}
 
 
 def test_the_examples_run(fs: eggsfs.FileSystem, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -78,3 +78,11 @@ def test_refused_moves_change_nothing(spec: Any, home: str, tree: None) -> None:
 def test_rm_deletes_exactly_the_matches(spec: Any, home: str, tree: None, path: Any, removed: set[str]) -> None:
     spec.rm(below(home, path), recursive=True)
     assert set(places(spec, home)) == set(FILES) - removed
+
+
+def test_deleting_a_missing_key_with_brackets_spares_other_keys(spec: Any, home: str) -> None:
+    mapper = spec.get_mapper(home)
+    mapper["p1"] = b"kept"
+    with pytest.raises(KeyError):
+        del mapper["p[1]"]
+    assert list(mapper) == ["p1"]

@@ -154,6 +154,17 @@ def test_append_mode_counts_the_old_bytes(fs: eggsfs.FileSystem, home: str) -> N
     assert fs.open(f"{home}/file", "rb").read()[6:] == b"bc"
 
 
+def test_an_append_to_a_replaced_file_raises(spec: Any, home: str) -> None:
+    path = f"{home}/log"
+    spec.pipe(path, b"old")
+    file = spec.open(path, "ab")
+    file.write(b"more")
+    spec.pipe(path, b"new")
+    with pytest.raises(OSError) as raised:
+        file.close()
+    assert (raised.value.errno, spec.cat(path)) == (errno.ESTALE, b"new")
+
+
 def test_an_append_in_a_transaction_follows_its_earlier_writes(spec: Any, home: str) -> None:
     path = f"{home}/table"
     spec.pipe(path, b"the old table")

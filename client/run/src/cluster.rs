@@ -95,7 +95,6 @@ fn prepare(
 ) -> Result<(ProcessSupervisor, RunningCluster)> {
     let addresses = addresses(args, shape)?;
     let mount = mount(layout, args)?;
-    secrets::ensure(layout)?;
     let disks = shape.failure_domains * (shape.hdd_per_domain + shape.flash_per_domain);
     let inputs = PlanInputs {
         layout,
@@ -132,6 +131,7 @@ fn prepare(
         mount,
         published_secret: secrets::publish(layout, addresses.registry[0])?,
     };
+    secrets::ensure(layout, &current.names)?;
     current.write(layout)?;
     let supervision = if args.no_supervise {
         RestartPolicy::LeaveDead
@@ -303,6 +303,7 @@ fn muster(
             roster: &roster,
             node,
         };
+        secrets::ensure(layout, &[node.to_string()])?;
         supervisor.add(joiner.spec(ports.any()?));
     }
     current.names = supervisor.names();

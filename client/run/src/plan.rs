@@ -36,6 +36,8 @@ const REBUILD_EMPTY_AFTER_S: u32 = 5;
 
 /// Any free port. The registry tells Prometheus where the metrics are.
 const METRICS: &str = "--http=127.0.0.1:0";
+/// A local cluster shows its status without a certificate and without a sign-in.
+const OPEN_DASHBOARD: &str = "--open-dashboard";
 
 /// A process to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -163,7 +165,7 @@ impl JoiningProcess<'_> {
             format!("--id={}", node.index()),
             format!("--dir={}", dir.display()),
             "--join".to_owned(),
-            format!("--secret-file={}", layout.cluster_secret().display()),
+            secret(layout, &node.to_string()),
             rebuild(),
         ];
         let place = (0..registry.len()).find(|place| roster.holder(*place) == *node);
@@ -173,6 +175,7 @@ impl JoiningProcess<'_> {
                 let peers = holders.map(|(at, a)| format!("{}={a}", roster.holder(at).index()));
                 args.push(format!("--listen={}", registry[place]));
                 args.extend(self.http.get(place).map(|http| format!("--http={http}")));
+                args.push(OPEN_DASHBOARD.into());
                 args.push(format!("--peers={}", peers.collect::<Vec<_>>().join(",")));
                 ServerProgram::Registry
             }
@@ -207,8 +210,9 @@ fn registry(inputs: &PlanInputs<'_>, id: usize) -> ProcessSpec {
         format!("--dir={}", inputs.layout.data(&name).display()),
         format!("--listen={}", inputs.addresses.registry[id]),
         format!("--http={}", inputs.addresses.http[id]),
+        OPEN_DASHBOARD.into(),
         format!("--peers={}", numbered(&inputs.addresses.registry)),
-        secret(inputs),
+        secret(inputs.layout, &name),
         rebuild(),
     ];
     match inputs.founding {
@@ -239,7 +243,7 @@ fn meta(
         METRICS.into(),
         format!("--peers={}", numbered(peers)),
         format!("--registry={}", listed(&inputs.addresses.registry)),
-        secret(inputs),
+        secret(inputs.layout, &name),
         rebuild(),
     ];
     ProcessSpec {
@@ -265,7 +269,7 @@ fn blocks(inputs: &PlanInputs<'_>, id: usize, address: SocketAddr) -> ProcessSpe
         format!("--listen={address}"),
         METRICS.into(),
         format!("--registry={}", listed(&inputs.addresses.registry)),
-        secret(inputs),
+        secret(inputs.layout, &name),
         format!("--disk-capacity={}", inputs.disk_capacity_bytes),
     ];
     let disks = (0..inputs.shape.hdd_per_domain).map(|n| ("hdd", n));
@@ -287,7 +291,7 @@ fn gc(inputs: &PlanInputs<'_>) -> ProcessSpec {
         "--id=0".into(),
         format!("--dir={}", inputs.layout.data("gc0").display()),
         format!("--registry={}", listed(&inputs.addresses.registry)),
-        secret(inputs),
+        secret(inputs.layout, "gc0"),
     ];
     ProcessSpec {
         name: "gc0".into(),
@@ -310,8 +314,8 @@ fn fuse(inputs: &PlanInputs<'_>, mount: String) -> ProcessSpec {
     }
 }
 
-fn secret(inputs: &PlanInputs<'_>) -> String {
-    format!("--secret-file={}", inputs.layout.cluster_secret().display())
+fn secret(layout: &ClusterLayout, name: &str) -> String {
+    format!("--secret-file={}", layout.secrets().join(name).display())
 }
 
 fn listed(addresses: &[SocketAddr]) -> String {

@@ -1,48 +1,62 @@
-//! Makes the cluster secret and the client secret, and publishes the client secret for `eggscli`.
+//! Makes the credentials of the cluster, and publishes the client secret for `eggscli`.
 
-use std::fs::{self, DirBuilder};
+use std::fs::DirBuilder;
 use std::net::SocketAddr;
-use std::os::unix::fs::DirBuilderExt;
-use std::path::PathBuf;
+use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use eggs_proto::hello::Secret;
+use eggs_proto::credential::CertificateHolder;
+use eggs_rpc::{CertifiedKey, ExistingFile};
 
 use crate::{files, layout::ClusterLayout};
 
-/// Makes missing secrets. Keeps existing ones.
-pub fn ensure(layout: &ClusterLayout) -> Result<()> {
-    let dir = layout.secrets();
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(&dir)
-        .with_context(|| format!("create {}", dir.display()))?;
-    let path = layout.cluster_secret();
-    if !path.exists() {
-        let mut bytes = [0u8; 32];
-        getrandom::fill(&mut bytes).context("ask the kernel for random bytes")?;
-        files::write_durably(&path, Secret::new(bytes).to_hex().as_bytes(), 0o600)?;
+/// Makes the cluster secret if it is missing. Gives the clients and each of these processes a
+/// credential, unless they have a valid one.
+pub fn ensure(layout: &ClusterLayout, processes: &[String]) -> Result<()> {
+    create_private_dir(&layout.secrets())?;
+    let write = |key: CertifiedKey, path: &Path| {
+        key.write_file(path, ExistingFile::Replace)
+            .with_context(|| format!("write {}", path.display()))
+    };
+    if !layout.cluster_secret().exists() {
+        write(CertifiedKey::found_cluster()?, &layout.cluster_secret())?;
     }
-    let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
-    let secret = Secret::from_hex(&text).with_context(|| format!("read {}", path.display()))?;
-    let client = secret.derive_client().to_hex();
-    files::write_durably(&layout.client_secret(), client.as_bytes(), 0o600)
+    let authority = CertifiedKey::read_file(&layout.cluster_secret())?;
+    let trust = authority.trust();
+    for name in processes.iter().map(String::as_str).chain(["client"]) {
+        // The mount is a client.
+        let Ok(holder) = name.parse::<CertificateHolder>() else {
+            continue;
+        };
+        let path = layout.secrets().join(name);
+        let is_valid = CertifiedKey::read_file(&path).is_ok_and(|key| {
+            let serial = key.claims().serial;
+            key.trust().cluster == trust.cluster
+                && (trust.has_authority(key.claims().authority) || authority.is_behind(key.trust()))
+                && !trust.has_revoked(name, serial)
+        });
+        if !is_valid {
+            write(authority.issue(holder)?, &path)?;
+        }
+    }
+    Ok(())
 }
 
-/// Copies the client secret to the default path of `eggscli`. Returns this path, which `stop`
-/// removes. `None` without a home directory.
+/// Links the default path of `eggscli` to the client secret, so that both get each renewal. Returns
+/// this path, which `stop` removes. `None` without a home directory.
 pub fn publish(layout: &ClusterLayout, registry: SocketAddr) -> Result<Option<PathBuf>> {
     let Some(path) = eggs_client::credentials::default_secret_path(registry) else {
         return Ok(None);
     };
-    let dir = path.parent().unwrap_or(&path);
-    DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(dir)
-        .with_context(|| format!("create {}", dir.display()))?;
-    let text = fs::read(layout.client_secret()).context("read the client secret")?;
-    files::write_durably(&path, &text, 0o600)?;
+    create_private_dir(path.parent().unwrap_or(&path))?;
+    files::remove(&path)?;
+    let linked = symlink(std::path::absolute(layout.client_secret())?, &path);
+    linked.with_context(|| format!("create {}", path.display()))?;
     Ok(Some(path))
+}
+
+fn create_private_dir(dir: &Path) -> Result<()> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    created.with_context(|| format!("create {}", dir.display()))
 }

@@ -291,8 +291,8 @@ mod tests {
     #[test]
     fn the_reason_of_an_end_is_the_last_line_or_the_error_before_it() {
         let usage =
-            "error: invalid value 'x' for '--encryption'\n\nFor more information, try '--help'.\n";
-        assert_eq!(reason(usage), "error: invalid value 'x' for '--encryption'");
+            "error: invalid value 'x' for '--slow-ms'\n\nFor more information, try '--help'.\n";
+        assert_eq!(reason(usage), "error: invalid value 'x' for '--slow-ms'");
         assert_eq!(reason("started\ndisk full\n\n"), "disk full");
         assert_eq!(reason(""), "(its log is empty)");
     }

@@ -81,7 +81,6 @@ impl Arguments {
         config.read_from = self.read_from;
         let client = Client::connect(config).await;
         let client = client.with_context(|| format!("the cluster at {first} cannot be used"))?;
-        client.keep_credential(secret);
         Ok(client)
     }
 }

@@ -88,7 +88,8 @@ impl ClusterClient {
         targets.iter().map(|target| target.address).collect()
     }
 
-    pub(crate) fn next_request_id(&self) -> RequestId {
+    /// Returns a new unique request id.
+    pub fn next_request_id(&self) -> RequestId {
         RequestId {
             client: self.state.client,
             sequence: self.state.sequence.fetch_add(1, Ordering::Relaxed),

@@ -25,7 +25,7 @@ pub enum GroupError {
         /// The group or process.
         what: String,
     },
-    /// The cluster has another secret than this process.
+    /// The cluster does not accept the credential of this process.
     #[error("access denied: {cause}")]
     Unauthorized {
         /// The failure of the handshake.

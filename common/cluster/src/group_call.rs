@@ -73,7 +73,7 @@ impl GroupCall {
 }
 
 /// Why an attempt did not return a decision of the group.
-enum AttemptFailure {
+pub(crate) enum AttemptFailure {
     Rpc(RpcError),
     Call(CallError),
     Undecodable,
@@ -153,7 +153,7 @@ impl ClusterClient {
             };
             self.note_failure(call, target, next);
             match next {
-                NextAttempt::GiveUp => return Err(permanent_error(call, failure)),
+                NextAttempt::GiveUp => return Err(permanent_error(call.what(), failure)),
                 NextAttempt::ElsewhereWithNewMap => self.map_seems_wrong(call),
                 NextAttempt::Elsewhere => {}
                 // The new leader joined the group after this map was made.
@@ -209,7 +209,7 @@ impl ClusterClient {
     }
 
     /// Returns the last known leader, or the one in the cluster map.
-    fn leader(&self, group: GroupId) -> Option<NodeId> {
+    pub(crate) fn leader(&self, group: GroupId) -> Option<NodeId> {
         let hint = |map: &ClusterMap| map.groups.get(usize::from(group.0))?.leader;
         let known = self.state.leaders.get(group);
         known.or_else(|| hint(&self.map()))
@@ -238,8 +238,7 @@ fn describe(failure: &AttemptFailure) -> String {
     }
 }
 
-fn permanent_error(call: &GroupCall, failure: AttemptFailure) -> GroupError {
-    let what = call.what();
+pub(crate) fn permanent_error(what: String, failure: AttemptFailure) -> GroupError {
     match failure {
         AttemptFailure::Call(CallError::Refused(refusal)) => refusal.into(),
         AttemptFailure::Call(CallError::Forbidden) => GroupError::Forbidden,
@@ -248,10 +247,12 @@ fn permanent_error(call: &GroupCall, failure: AttemptFailure) -> GroupError {
                 cause: describe(&failure),
             }
         }
-        AttemptFailure::Rpc(_) => GroupError::Unreachable {
-            what,
-            cause: describe(&failure),
-        },
+        AttemptFailure::Rpc(_) | AttemptFailure::Call(CallError::Unavailable(_)) => {
+            GroupError::Unreachable {
+                what,
+                cause: describe(&failure),
+            }
+        }
         AttemptFailure::Call(_) | AttemptFailure::Undecodable => GroupError::Protocol { what },
     }
 }

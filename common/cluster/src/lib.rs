@@ -13,6 +13,7 @@
 //! | Which date does the cluster have? | `agreed_date.rs`, without I/O |
 //! | Who leads a group, and how does a replica move? | `replica_move.rs` |
 //! | Does a change fit into the quotas above it? | `quota/check.rs`, without I/O |
+//! | Would a change end old versions early? | `retention.rs` |
 //! | Which formats may this process use? | `program.rs`, [`ClusterClient::permits`] |
 //! | Which rights does a request of a restricted client need? | `access/needs.rs`, without I/O |
 //! | Does the client have them? | `access/check.rs`, without I/O |
@@ -47,9 +48,11 @@ mod parents;
 mod program;
 mod quota;
 mod registry;
+mod renewal;
 mod replica_health;
 mod replica_move;
 mod report;
+mod retention;
 mod routing;
 mod schemes;
 mod settings;
@@ -75,6 +78,7 @@ pub use quota::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView, QuotaWatch};
 pub use registry::Confirmation;
 pub use replica_move::MoveProgress;
 pub use report::report_members;
+pub use retention::RetentionWatch;
 pub use routing::{NextAttempt, Replica, ReplicaOrder, RetryPause, after_call_error};
 pub use schemes::{SchemeNews, report_schemes};
 pub use space::report_space;

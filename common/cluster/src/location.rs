@@ -247,6 +247,7 @@ mod tests {
         let outcome = |disks: &[LocationVerdict]| {
             let mut claimer = LocationClaimer::new(node, String::new(), ProcessLocation::default());
             let claim = |number| DiskClaim {
+                key: eggs_proto::ServiceKey::new([1; 32]),
                 service: BlockServiceId(number),
                 location: LocationId(number),
                 mark: DiskMark::default(),

@@ -9,17 +9,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_cluster::{ClusterClient, Condition, GroupError, Member, announce};
-use eggs_proto::hello::Secret;
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::{
     CallError, CallResult, ClusterMap, Epoch, GroupId, NodeId, ProcessRole, Time, decode, encode,
 };
 use eggs_rpc::{
-    Answer, Bulk, Client, ClientLimits, Credentials, Handler, Peer, Request, Server, ServerLimits,
+    Answer, Bulk, Client, ClientLimits, Handler, Peer, Request, Server, ServerLimits, test_cluster,
 };
 use tokio_util::sync::CancellationToken;
 
-const SECRET: Secret = Secret::new([5; 32]);
 const LONG: Duration = Duration::from_secs(20);
 
 /// How a registry process of the test behaves.
@@ -101,7 +99,13 @@ impl Handler for Fake {
 fn serve(fake: &Arc<Fake>) -> SocketAddr {
     let address = "127.0.0.1:0".parse().unwrap();
     let limits = ServerLimits::default();
-    let server = Server::bind(address, Credentials::server(SECRET), limits, fake.clone()).unwrap();
+    let server = Server::bind(
+        address,
+        test_cluster::named("shuckle0"),
+        limits,
+        fake.clone(),
+    )
+    .unwrap();
     let address = server.local_addr();
     tokio::spawn(server.run(CancellationToken::new()));
     address
@@ -114,7 +118,7 @@ fn nobody() -> SocketAddr {
 }
 
 fn client(addresses: Vec<SocketAddr>) -> ClusterClient {
-    let rpc = Client::new(Credentials::server(SECRET), "test", ClientLimits::default());
+    let rpc = Client::new(test_cluster::operator(), "test", ClientLimits::default());
     ClusterClient::new(rpc, addresses)
 }
 

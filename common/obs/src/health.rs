@@ -26,14 +26,14 @@ pub struct Health(Arc<Mutex<HealthState>>);
 #[derive(Debug)]
 struct HealthState {
     not_ready: Option<String>,
-    dead: Option<String>,
+    is_dead: bool,
 }
 
 impl Default for Health {
     fn default() -> Self {
         Self(Arc::new(Mutex::new(HealthState {
             not_ready: Some("starting".to_owned()),
-            dead: None,
+            is_dead: false,
         })))
     }
 }
@@ -44,7 +44,8 @@ impl Health {
         self.set_readiness(None);
     }
 
-    /// Marks the process as not ready. `reason` is a phrase for the operator.
+    /// Marks the process as not ready. Any host can read `reason`, so it must not contain an
+    /// address or a path.
     pub fn set_not_ready(&self, reason: impl Into<String>) {
         self.set_readiness(Some(reason.into()));
     }
@@ -58,20 +59,23 @@ impl Health {
         }
     }
 
-    /// Marks the process as dead: only a restart helps.
-    pub fn set_dead(&self, reason: impl Into<String>) {
-        self.0.lock().dead = Some(reason.into());
+    /// Marks the process as dead: only a restart helps. The caller logs the fault, whose text may
+    /// contain paths and addresses.
+    pub fn set_dead(&self) {
+        self.0.lock().is_dead = true;
     }
 
     /// Returns the reason if the process should be restarted.
     pub fn live(&self) -> Result<(), String> {
-        self.0.lock().dead.clone().map_or(Ok(()), Err)
+        if self.0.lock().is_dead {
+            return Err("the process has a fault; see its log".into());
+        }
+        Ok(())
     }
 
     /// Returns the reason if the process should get no requests.
     pub fn ready(&self) -> Result<(), String> {
-        let state = self.0.lock();
-        let reason = state.dead.as_ref().or(state.not_ready.as_ref());
-        reason.cloned().map_or(Ok(()), Err)
+        self.live()?;
+        self.0.lock().not_ready.clone().map_or(Ok(()), Err)
     }
 }

@@ -4,9 +4,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::hello::PeerRole;
+use crate::BlockServiceId;
 use crate::registry::Latency;
-use crate::{BlockServiceId, NodeId};
 
 /// Longest text in a description or in the name of a client, in bytes.
 pub const LABEL_BYTES_MAX: usize = 256;
@@ -116,13 +115,6 @@ pub struct ClientName {
     pub program: String,
     /// Its identity, if it is a restricted client.
     pub identity: Option<String>,
-}
-
-/// Returns false if the peer of a connection is a server or a collector.
-pub fn is_client_program(role: PeerRole, program: &str) -> bool {
-    let servers = ["eggsshuckle", "eggsshard", "eggscdc", "dashboard"];
-    let is_server = servers.iter().any(|name| program.starts_with(name));
-    role == PeerRole::Client || !(is_server || program.parse::<NodeId>().is_ok())
 }
 
 /// What a process has served since its last report.

@@ -17,7 +17,7 @@
 
 use xxhash_rust::xxh64::xxh64;
 
-use crate::{BODY_BYTES_MAX, PAYLOAD_BYTES_MAX, TraceId};
+use crate::{BODY_BYTES_MAX, PAYLOAD_BYTES_MAX, RequestOrigin};
 
 /// Length of a header in bytes.
 pub const HEADER_BYTES: usize = 32;
@@ -44,6 +44,8 @@ pub enum MessageKind {
     Registry = 19,
     /// [`crate::meta::MetaRequest`], answered by `CallResult<MetaReply>`.
     Meta = 20,
+    /// [`crate::authority::AuthorityRequest`], answered by `CallResult<AuthorityReply>`.
+    Authority = 21,
     /// Between replicas of Raft groups; the body belongs to `common/raft`.
     Raft = 64,
     /// A number that this program does not know. The answer has number 0 and says
@@ -61,6 +63,7 @@ impl MessageKind {
             18 => Self::Block,
             19 => Self::Registry,
             20 => Self::Meta,
+            21 => Self::Authority,
             64 => Self::Raft,
             _ => Self::Unknown,
         }
@@ -83,9 +86,9 @@ pub enum TraceField {
     /// Nothing.
     #[default]
     Absent = 0,
-    /// In a request: a [`TraceId`].
+    /// In a request: a [`RequestOrigin`].
     Id = 1,
-    /// In a request: a [`TraceId`], and the answer shall begin with steps. In an answer: the steps,
+    /// In a request: the same, and the answer shall begin with steps. In an answer: the steps,
     /// see [`crate::take_steps`].
     Steps = 2,
 }
@@ -187,7 +190,7 @@ impl Header {
             return Err(BadHeader::Oversized { body, payload });
         }
         let has_id = direction == Direction::Request && trace != TraceField::Absent;
-        if has_id && (body as usize) < TraceId::BYTES {
+        if has_id && (body as usize) < RequestOrigin::BYTES {
             return Err(BadHeader::TraceId);
         }
         let request = u64::from(le_u32(bytes, 8)) | u64::from(le_u32(bytes, 12)) << 32;
@@ -222,7 +225,7 @@ mod tests {
             trace: TraceField::Absent,
             request: 0x0102_0304_0506_0708,
             deadline_ms: 5000,
-            body_bytes: 10,
+            body_bytes: 12,
             payload_bytes: 4096,
         }
     }
@@ -264,7 +267,7 @@ mod tests {
     fn a_request_has_room_for_the_id_that_it_announces() {
         let short = Header {
             trace: TraceField::Id,
-            body_bytes: 7,
+            body_bytes: 11,
             ..header()
         };
         assert_eq!(Header::decode(&short.encode()), Err(BadHeader::TraceId));

@@ -1,8 +1,7 @@
 //! Client identities: what a restricted client may do (ADR 57).
 //!
-//! A credential contains the identity and a key. The key follows from the cluster secret and all
-//! fields of the identity ([`Secret::derive_identity`](crate::hello::Secret::derive_identity)). So
-//! a server can verify a client without knowing the identity beforehand.
+//! The [certificate](crate::credential) of the client contains the identity. So a server can verify
+//! a client without knowing the identity beforehand.
 
 use std::fmt;
 
@@ -199,7 +198,7 @@ impl IssuedIdentity {
     }
 }
 
-/// What a server decides about the identity of a new connection.
+/// What a server decides about the certificate of a new connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum AdmissionVerdict {
     /// The connection is open.
@@ -208,14 +207,14 @@ pub enum AdmissionVerdict {
     /// The credential has expired.
     #[error("the credential has expired")]
     Expired,
-    /// An operator has revoked the identity.
-    #[error("the identity was revoked")]
+    /// An operator has revoked the credential.
+    #[error("the credential was revoked")]
     Revoked,
-    /// The server does not know yet which identities are revoked.
-    #[error("the server has just started")]
+    /// The server does not know yet which identities are revoked, or has another founding.
+    #[error("the server is not ready")]
     NotReady,
-    /// The server has no service for restricted clients.
-    #[error("the server does not serve restricted clients")]
+    /// The server has no service for this role.
+    #[error("the server does not serve this role")]
     Unsupported,
 }
 

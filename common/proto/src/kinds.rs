@@ -44,7 +44,8 @@ kinds! {
     ReportReplicas Position
     ClaimLocation Reviews Reviewed
     LastKnown NoteRecovery LostProcesses
-    Data NoteData Clock
+    Data NoteData Clock Certificates ChangeCertificates
+    Dashboard
 }
 
 kinds! {
@@ -91,5 +92,5 @@ kinds! {
     NotFound Exists NotDirectory IsDirectory NotEmpty WrongShard BadCookie NotTransient Expired BadExtent
     BadProof NotCertified NoSpace Locked NeedsCoordinator Loop Forbidden Invalid Unsupported BadPolicy
     Changed NoSnapshot NoAttribute AttributesFull MetadataFull CrossDirectory TooManyLinks QuotaExceeded
-    Denied
+    Denied ShortensRetention RetentionLocked CrossesRetention
 }

@@ -12,6 +12,7 @@ mod certificate;
 mod checksum;
 pub mod clock;
 pub mod conversion;
+pub mod credential;
 pub mod damage;
 mod decode_request;
 mod extent;
@@ -38,6 +39,7 @@ mod page_sums;
 mod policy;
 mod quota;
 mod refusal;
+pub mod retention;
 mod scheme;
 pub mod settings;
 pub mod sign_in;
@@ -72,8 +74,8 @@ pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
 pub use limits::*;
 pub use map::{BlockServiceInfo, ClusterMap, GroupInfo, NodeInfo, ServiceState};
 pub use messages::{
-    Malformed, UnexpectedReply, audit, block, cdc, decode, encode, encode_after, meta, recovery,
-    registry, replicas, shard, tree,
+    Malformed, UnexpectedReply, audit, authority, block, cdc, decode, encode, encode_after, meta,
+    recovery, registry, replicas, shard, tree,
 };
 pub use most_free::MostFree;
 pub use name::{BadName, Name, NameHash};
@@ -88,5 +90,5 @@ pub use refusal::{
 };
 pub use scheme::Scheme;
 pub use time::{FileTime, Time};
-pub use trace::{TraceId, TraceStep, encode_steps, take_steps};
+pub use trace::{RequestOrigin, TraceId, TraceStep, encode_steps, take_steps};
 pub use xattr::{BadXattrName, Xattr, XattrMode, XattrName, xattrs_fit};

@@ -40,10 +40,12 @@ pub struct LocationClaim {
 }
 
 /// A process asks to serve a disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskClaim {
     /// The disk.
     pub service: BlockServiceId,
+    /// Its key, which proves that the process has the disk.
+    pub key: crate::ServiceKey,
     /// Its directory.
     pub location: LocationId,
     /// Its mark.

@@ -14,11 +14,34 @@ pub struct SnapshotPolicy {
     pub keep_ms: Option<u64>,
     /// Keep at most this many old versions of a name; `None` for all.
     pub keep_versions: Option<u32>,
+    /// Holds versions beyond both limits until an S3 client discards them. Clients can end this
+    /// hold, so it does not count as retention.
+    #[serde(default)]
+    pub versioned: bool,
 }
 
 impl SnapshotPolicy {
-    /// How long the default policy keeps old versions. No policy keeps a discarded one longer.
+    /// How long the default policy keeps old versions.
     pub const KEEP_MS_DEFAULT: u64 = 24 * 3600 * 1000;
+
+    /// Returns true if either limit is lower than that of the other policy.
+    pub fn is_shorter_than(self, other: Self) -> bool {
+        self.keep_ms.unwrap_or(u64::MAX) < other.keep_ms.unwrap_or(u64::MAX)
+            || self.keep_versions.unwrap_or(u32::MAX) < other.keep_versions.unwrap_or(u32::MAX)
+    }
+
+    /// The snapshot policy among the policies of a directory.
+    pub fn among(policies: &[Policy]) -> Option<Self> {
+        policies.iter().find_map(|policy| match policy {
+            Policy::Snapshot(policy) => Some(*policy),
+            Policy::Extent(_)
+            | Policy::Class(_)
+            | Policy::Stripe(_)
+            | Policy::Inline(_)
+            | Policy::Edit(_)
+            | Policy::Age(_) => None,
+        })
+    }
 }
 
 /// One row of the extent policy: extents up to this size use this scheme.
@@ -258,6 +281,7 @@ impl Default for PolicySet {
             snapshot: SnapshotPolicy {
                 keep_ms: Some(SnapshotPolicy::KEEP_MS_DEFAULT),
                 keep_versions: None,
+                versioned: false,
             },
             extent: ExtentPolicy {
                 rows: vec![row(64 << 10, 1, 4), row(MIB, 4, 4), row(20 * MIB, 10, 4)],

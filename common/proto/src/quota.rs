@@ -3,18 +3,21 @@
 use serde::{Deserialize, Serialize};
 
 use crate::InodeId;
-use crate::tree::TreeSums;
+use crate::tree::{TreeSums, TreeTotals};
 
 /// Most directories with a quota. The cluster map contains all of them.
 pub const QUOTAS_MAX: usize = 10_000;
 
-/// The limits of a quota. Old versions do not count.
+/// The limits of a quota.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QuotaLimits {
     /// Largest sum of file sizes, in bytes; `None` for no limit.
     pub bytes_max: Option<u64>,
     /// Most files, symlinks and directories; `None` for no limit.
     pub files_max: Option<u64>,
+    /// Whether the sizes of old versions count against `bytes_max`, too.
+    #[serde(default)]
+    pub counts_old: bool,
 }
 
 /// A directory with a quota.
@@ -31,7 +34,7 @@ pub struct Quota {
 pub struct QuotaUse {
     /// The quota.
     pub quota: Quota,
-    /// The sums of current files below the directory.
+    /// The sums of current files below the directory, with the bytes of old versions if they count.
     pub used: TreeSums,
 }
 
@@ -42,12 +45,14 @@ pub struct QuotaCharge {
     pub bytes: u128,
     /// Files, symlinks and directories.
     pub files: u64,
+    /// Further bytes for quotas that count old versions.
+    pub old_bytes: u128,
 }
 
 impl QuotaCharge {
     /// Returns true if the change adds nothing.
     pub const fn is_empty(self) -> bool {
-        self.bytes == 0 && self.files == 0
+        self.bytes == 0 && self.files == 0 && self.old_bytes == 0
     }
 }
 
@@ -56,11 +61,21 @@ impl From<TreeSums> for QuotaCharge {
         Self {
             bytes: sums.bytes,
             files: sums.files.saturating_add(sums.directories),
+            old_bytes: 0,
         }
     }
 }
 
 impl QuotaUse {
+    /// The use of a quota whose directory has these totals.
+    pub const fn new(quota: Quota, totals: TreeTotals) -> Self {
+        let mut used = totals.current;
+        if quota.limits.counts_old {
+            used.bytes = used.bytes.saturating_add(totals.old.bytes);
+        }
+        Self { quota, used }
+    }
+
     /// Returns true if the charge fits. Only limits of what the charge adds matter, so a directory
     /// with too many bytes still accepts directories.
     pub fn has_room(&self, charge: QuotaCharge) -> bool {
@@ -71,9 +86,14 @@ impl QuotaUse {
         let QuotaLimits {
             bytes_max,
             files_max,
+            counts_old,
         } = self.quota.limits;
-        fits(bytes_max, used.bytes, charge.bytes)
-            && fits(files_max, used.files.into(), charge.files.into())
+        let old_bytes = if counts_old { charge.old_bytes } else { 0 };
+        fits(
+            bytes_max,
+            used.bytes,
+            charge.bytes.saturating_add(old_bytes),
+        ) && fits(files_max, used.files.into(), charge.files.into())
     }
 
     /// Bytes that still fit; `None` without a limit.
@@ -101,6 +121,7 @@ mod tests {
                 limits: QuotaLimits {
                     bytes_max,
                     files_max,
+                    counts_old: false,
                 },
             },
             used: TreeSums {
@@ -113,8 +134,29 @@ mod tests {
     }
 
     #[test]
+    fn old_versions_count_only_on_request() {
+        let QuotaUse { mut quota, used } = used(Some(210), None);
+        let totals = TreeTotals {
+            current: used,
+            old: used,
+        };
+        let replaces = |old_bytes| QuotaCharge {
+            old_bytes,
+            ..QuotaCharge::default()
+        };
+        assert!(QuotaUse::new(quota, totals).has_room(replaces(1000)));
+        quota.limits.counts_old = true;
+        assert!(QuotaUse::new(quota, totals).has_room(replaces(10)));
+        assert!(!QuotaUse::new(quota, totals).has_room(replaces(11)));
+    }
+
+    #[test]
     fn a_charge_fits_up_to_the_limit() {
-        let charge = |bytes, files| QuotaCharge { bytes, files };
+        let charge = |bytes, files| QuotaCharge {
+            bytes,
+            files,
+            old_bytes: 0,
+        };
         let quota = used(Some(110), Some(5));
         assert!(quota.has_room(charge(10, 1)));
         assert!(!quota.has_room(charge(11, 1)));
@@ -129,7 +171,11 @@ mod tests {
     #[test]
     fn a_full_quota_accepts_what_adds_nothing() {
         let quota = used(Some(50), Some(10));
-        let charge = |bytes, files| QuotaCharge { bytes, files };
+        let charge = |bytes, files| QuotaCharge {
+            bytes,
+            files,
+            old_bytes: 0,
+        };
         assert!(!quota.has_room(charge(1, 0)));
         assert!(quota.has_room(charge(0, 1)), "an empty file");
         assert!(quota.has_room(QuotaCharge::default()));

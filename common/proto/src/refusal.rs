@@ -138,6 +138,15 @@ pub enum Refusal {
     /// The identity of the client has no right to this. It never goes through the log.
     #[error("{0}")]
     Denied(Box<AccessDenial>),
+    /// A client asked for a snapshot policy with a lower limit than the present one.
+    #[error("only an operator may shorten the retention of old versions")]
+    ShortensRetention,
+    /// A retention lock protects the content, or its own period.
+    #[error("a retention lock forbids this")]
+    RetentionLocked,
+    /// A rename or link would cross the border of a retention lock, or lead to less retention.
+    #[error("the other directory has a shorter retention or other retention locks")]
+    CrossesRetention,
 }
 
 /// A [`BadPolicy`] as it travels.
@@ -239,6 +248,9 @@ impl Refusal {
             | Self::CrossDirectory
             | Self::TooManyLinks
             | Self::QuotaExceeded
+            | Self::ShortensRetention
+            | Self::RetentionLocked
+            | Self::CrossesRetention
             // The audit log has it.
             | Self::Denied(_) => false,
         }
@@ -253,7 +265,9 @@ impl Refusal {
             Self::IsDirectory => errno::EISDIR,
             Self::NotEmpty => errno::ENOTEMPTY,
             Self::WrongShard | Self::NeedsCoordinator => errno::EPROTO,
-            Self::BadCookie | Self::Forbidden => errno::EPERM,
+            Self::BadCookie | Self::Forbidden | Self::ShortensRetention | Self::RetentionLocked => {
+                errno::EPERM
+            }
             Self::NotTransient => errno::EROFS,
             Self::Expired | Self::Changed => errno::ESTALE,
             Self::BadExtent(_) | Self::BadProof { .. } | Self::NotCertified => errno::EIO,
@@ -263,7 +277,7 @@ impl Refusal {
             Self::Unsupported => errno::EOPNOTSUPP,
             Self::NoAttribute => errno::ENODATA,
             Self::AttributesFull | Self::MetadataFull => errno::ENOSPC,
-            Self::CrossDirectory => errno::EXDEV,
+            Self::CrossDirectory | Self::CrossesRetention => errno::EXDEV,
             Self::TooManyLinks => errno::EMLINK,
             Self::QuotaExceeded => errno::EDQUOT,
             Self::Denied(_) => errno::EACCES,

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::conversion::{
     CONVERSION_PATH_BYTES_MAX, CONVERSIONS_MAX, ConversionPart, ConversionRequest, ConversionScope,
 };
+use crate::retention::{RetentionLocks, UnlockNotice};
 use crate::work::WorkKind;
 use crate::{IDENTITIES_MAX, InodeId, InvalidArgument, Refusal, Time};
 
@@ -20,6 +21,15 @@ pub const PAUSE_MS_MAX: u64 = 30 * 24 * 3600 * 1000;
 pub const BYTE_RATE_MIN: u64 = 100_000;
 /// Lowest limit of requests per second.
 pub const REQUEST_RATE_MIN: u64 = 10;
+
+/// What servers log below an audited directory. A scope includes those before it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum AuditScope {
+    /// Only changes.
+    Changes,
+    /// Also reads of files, links and directories.
+    Reads,
+}
 
 /// Rates of a client identity. `None` is unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,12 +57,14 @@ pub struct ClusterSettings {
     pub work: BTreeMap<WorkKind, WorkSetting>,
     /// Limits by the name of an identity. Its clients share them.
     pub limits: BTreeMap<String, RateLimits>,
-    /// Servers log every change below these directories.
-    pub audited: BTreeSet<InodeId>,
+    /// Servers log requests below these directories.
+    pub audited: BTreeMap<InodeId, AuditScope>,
     /// Trees and files that the collectors have to convert.
     pub conversions: BTreeMap<ConversionScope, ConversionRequest>,
     /// When the last complete backup of the metadata was taken.
     pub last_backup: Option<Time>,
+    /// Trees whose retention no operator can shorten.
+    pub retention_locks: RetentionLocks,
 }
 
 /// A change of one setting. The position of a variant is its number: append only.
@@ -79,8 +91,8 @@ pub enum SettingChange {
         /// At least [`REQUEST_RATE_MIN`] and [`BYTE_RATE_MIN`].
         limits: RateLimits,
     },
-    /// Begins to audit a directory.
-    Watch(InodeId),
+    /// Begins to audit a directory, or changes its scope.
+    Watch(InodeId, AuditScope),
     /// Ends that.
     Unwatch(InodeId),
     /// Asks the collectors to convert files. A request with the same scope begins anew.
@@ -103,6 +115,15 @@ pub enum SettingChange {
     },
     /// A backup of the metadata is complete.
     NoteBackup,
+    /// See [`RetentionLocks::lock`].
+    LockRetention {
+        /// The top of the tree.
+        dir: InodeId,
+        /// The period of the lock.
+        keep_ms: u64,
+    },
+    /// See [`RetentionLocks::unlock`].
+    UnlockRetention(InodeId),
 }
 
 impl ClusterSettings {
@@ -155,11 +176,11 @@ impl ClusterSettings {
                 check(fits, InvalidArgument::List)?;
                 self.limits.insert(identity, limits);
             }
-            SettingChange::Watch(dir) => {
+            SettingChange::Watch(dir, scope) => {
                 check(dir.is_directory(), InvalidArgument::Kind)?;
-                let fits = self.audited.len() < AUDITED_MAX || self.audited.contains(&dir);
+                let fits = self.audited.len() < AUDITED_MAX || self.audited.contains_key(&dir);
                 check(fits, InvalidArgument::List)?;
-                self.audited.insert(dir);
+                self.audited.insert(dir, scope);
             }
             SettingChange::Convert { scope, path } => {
                 let is_file = scope.file.is_none_or(|file| !file.is_directory());
@@ -194,8 +215,18 @@ impl ClusterSettings {
                     .retain(|_, request| !request.parts_left.is_empty());
             }
             SettingChange::NoteBackup => self.last_backup = Some(now),
+            SettingChange::LockRetention { dir, keep_ms } => {
+                self.retention_locks.lock(dir, keep_ms)?
+            }
+            SettingChange::UnlockRetention(dir) => {
+                let notice = UnlockNotice {
+                    date: now,
+                    observed_ms,
+                };
+                self.retention_locks.unlock(dir, notice)?;
+            }
             SettingChange::Unwatch(dir) => {
-                self.audited.take(&dir).ok_or(Refusal::NotFound)?;
+                self.audited.remove(&dir).ok_or(Refusal::NotFound)?;
             }
         }
         Ok(())
@@ -257,7 +288,10 @@ mod tests {
             throttle(WorkKind::Collect, BYTE_RATE_MIN),
             limit(Some(0), None),
             limit(None, Some(1)),
-            SettingChange::Watch(InodeId::new(InodeKind::File, ShardId(1), 2)),
+            SettingChange::Watch(
+                InodeId::new(InodeKind::File, ShardId(1), 2),
+                AuditScope::Changes,
+            ),
             SettingChange::Unwatch(InodeId::ROOT),
         ] {
             let mut settings = ClusterSettings::default();

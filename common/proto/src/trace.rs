@@ -1,6 +1,6 @@
 //! What a frame tells about the trace of a request, besides its body.
 //!
-//! A request may begin with the id of its trace. If the client asks for it, the answer begins with
+//! A request may begin with its trace and user. If the client asks for it, the answer begins with
 //! the steps in which the server spent its time.
 
 use std::fmt;
@@ -14,18 +14,35 @@ use crate::{Malformed, TRACE_BYTES_MAX, TRACE_STEPS_MAX, TRACE_TEXT_BYTES_MAX, e
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TraceId(pub u64);
 
-impl TraceId {
+/// What a request begins with. The client asserts it, so it is for logs and never for rights.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RequestOrigin {
+    /// The trace of the request. On the wire, 0 stands for none.
+    pub trace: Option<TraceId>,
+    /// The user for whom the client sends the request.
+    pub uid: u32,
+}
+
+impl RequestOrigin {
     /// Length on the wire, in bytes.
-    pub const BYTES: usize = 8;
+    pub const BYTES: usize = 12;
 
     /// The bytes on the wire.
-    pub const fn to_bytes(self) -> [u8; Self::BYTES] {
-        self.0.to_le_bytes()
+    pub fn to_bytes(self) -> [u8; Self::BYTES] {
+        let mut bytes = [0; Self::BYTES];
+        bytes[..8].copy_from_slice(&self.trace.map_or(0, |id| id.0).to_le_bytes());
+        bytes[8..].copy_from_slice(&self.uid.to_le_bytes());
+        bytes
     }
 
     /// Reads the first bytes of a request; `None` if there are too few.
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        Some(Self(u64::from_le_bytes(*bytes.first_chunk()?)))
+        let (trace, rest) = bytes.split_first_chunk()?;
+        let trace = u64::from_le_bytes(*trace);
+        Some(Self {
+            trace: (trace != 0).then_some(TraceId(trace)),
+            uid: u32::from_le_bytes(*rest.first_chunk()?),
+        })
     }
 }
 

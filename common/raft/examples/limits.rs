@@ -14,11 +14,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_machine::{Command, CommandHeader};
-use eggs_proto::hello::Secret;
 use eggs_proto::{GroupId, NodeId, ProcessRole, Time};
 use eggs_raft::{Group, GroupSpec, Node, NodeConfig, RpcTransport};
 use eggs_rpc::{
-    Answer, Client, ClientLimits, Credentials, Handler, Peer, Request, Server, ServerLimits,
+    Answer, Client, ClientLimits, Handler, Peer, Request, Server, ServerLimits, test_cluster,
 };
 use rocksdb::{DB, Options, WriteBatch, WriteOptions};
 use tokio::sync::OnceCell;
@@ -93,7 +92,6 @@ fn node_id(index: u32) -> NodeId {
 
 /// Three nodes of this process over loopback TCP.
 async fn bare_group(dir: &Path, rows: &mut Vec<Row>) -> Result<()> {
-    let secret = || Secret::new([1; 32]);
     let stop = CancellationToken::new();
     let mut shells = Vec::new();
     let mut peers: BTreeMap<NodeId, SocketAddr> = BTreeMap::new();
@@ -101,7 +99,7 @@ async fn bare_group(dir: &Path, rows: &mut Vec<Row>) -> Result<()> {
         let shell = Arc::new(Shell::default());
         let any = ([127, 0, 0, 1], 0).into();
         let limits = ServerLimits::default();
-        let server = Server::bind(any, Credentials::server(secret()), limits, shell.clone())?;
+        let server = Server::bind(any, test_cluster::named("shard0"), limits, shell.clone())?;
         peers.insert(node_id(index), server.local_addr());
         tokio::spawn(server.run(stop.clone()));
         shells.push(shell);
@@ -109,7 +107,7 @@ async fn bare_group(dir: &Path, rows: &mut Vec<Row>) -> Result<()> {
     let members: BTreeSet<NodeId> = peers.keys().copied().collect();
     let mut groups = Vec::new();
     for (index, shell) in shells.iter().enumerate() {
-        let credentials = Credentials::server(secret());
+        let credentials = test_cluster::named("shard0");
         let client = Client::new(credentials, "limits", ClientLimits::default());
         let id = node_id(index as u32);
         let config = NodeConfig::new(id, dir.join(index.to_string()), support::tables());

@@ -15,11 +15,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_machine::{Command, CommandHeader};
-use eggs_proto::hello::Secret;
 use eggs_proto::{GroupId, MessageKind, NodeId, ProcessRole, Time};
 use eggs_raft::{GroupSpec, Node, NodeConfig, RpcTransport, Timing};
 use eggs_rpc::{
-    Answer, Client, ClientLimits, Credentials, Handler, Peer, Reply, Request, Server, ServerLimits,
+    Answer, Client, ClientLimits, Handler, Peer, Reply, Request, Server, ServerLimits, test_cluster,
 };
 use tokio_util::sync::CancellationToken;
 
@@ -96,16 +95,15 @@ async fn serve(arguments: Arguments, index: u32) -> Result<()> {
     let shell = Arc::new(Shell {
         node: tokio::sync::OnceCell::new(),
     });
-    let secret = || Secret::new([1; 32]);
     let server = Server::bind(
         address(&arguments, index),
-        Credentials::server(secret()),
+        test_cluster::named("shard0"),
         ServerLimits::default(),
         Arc::clone(&shell),
     )?;
     tokio::spawn(server.run(CancellationToken::new()));
     let client = Client::new(
-        Credentials::server(secret()),
+        test_cluster::named("shard0"),
         "shards",
         ClientLimits::default(),
     );
@@ -219,12 +217,7 @@ async fn load(client: &Client, arguments: &Arguments, tasks: usize, groups: u16)
 }
 
 async fn measure(arguments: Arguments) -> Result<()> {
-    let secret = Secret::new([1; 32]);
-    let client = Client::new(
-        Credentials::server(secret),
-        "measure",
-        ClientLimits::default(),
-    );
+    let client = Client::new(test_cluster::operator(), "measure", ClientLimits::default());
     let mut nodes = Vec::new();
     for index in 0..NODES {
         nodes.push(spawn(&arguments, index)?);

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_proto::MessageKind;
-use eggs_proto::hello::Secret;
-use eggs_rpc::{Answer, Client, ClientLimits, Credentials, Handler, Peer, Request};
+use eggs_rpc::{Answer, Client, ClientLimits, Handler, Peer, Request, test_cluster};
 use eggs_rpc::{Server, ServerLimits};
 use tokio_util::sync::CancellationToken;
 
@@ -37,11 +36,10 @@ fn main() -> std::io::Result<()> {
 }
 
 async fn measure(flavour: &str) -> std::io::Result<()> {
-    let cluster = Secret::new([1; 32]);
-    let client = Credentials::client(cluster.derive_client());
+    let client = test_cluster::named("client");
     let server = Server::bind(
         ([127, 0, 0, 1], 0).into(),
-        Credentials::server(cluster),
+        test_cluster::named("blocks0"),
         ServerLimits::default(),
         Arc::new(Echo),
     )?;

@@ -26,14 +26,14 @@ pub enum RpcError {
         /// The cause. All callers that waited for this connection share it.
         source: Arc<io::Error>,
     },
-    /// The two sides have secrets of different clusters.
-    #[error("{address} does not know our secret: both ends must use secrets of the same cluster")]
+    /// One side does not trust the authority of the other.
+    #[error("the credential belongs to another cluster than {address}, or to a replaced authority")]
     Unauthorized {
         /// Address of the server.
         address: SocketAddr,
     },
-    /// The server does not accept the identity of this client.
-    #[error("{address} refuses the identity of this client: {verdict}")]
+    /// The server does not accept the credential of this client.
+    #[error("{address} refuses this client: {verdict}")]
     NotAdmitted {
         /// Address of the server.
         address: SocketAddr,

@@ -10,12 +10,19 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use eggs_proto::ProcessRole;
 use eggs_proto::founding::{Founding, FoundingPart, FoundingRecord, FoundingRule};
+use eggs_proto::hello::{FoundingSeal, ToldFounding};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::CertifiedKey;
+use crate::handshake::PeerCertificate;
+
 /// The name of the file in the directory of a process. It exists only after the first recovery.
 const FILE: &str = "founding";
+/// The file next to it in which a block server keeps the seal.
+const SEAL_FILE: &str = "founding-seal";
 
 /// Replaces a file atomically and durably.
 type ReplaceFile = fn(&Path, &[u8]) -> io::Result<()>;
@@ -32,6 +39,8 @@ struct GateState {
     /// The number of changes of the record. Each request compares it with that of its connection.
     changes: AtomicU64,
     file: Option<(PathBuf, ReplaceFile)>,
+    /// Only of a block server.
+    seal: Mutex<Option<FoundingSeal>>,
 }
 
 impl FoundingGate {
@@ -62,7 +71,15 @@ impl FoundingGate {
         rule: FoundingRule,
         file: Option<(PathBuf, ReplaceFile)>,
     ) -> Self {
+        // The next connection to the registry brings a lost seal back.
+        let seal = file.as_ref().and_then(|(path, _)| {
+            std::fs::read(path.with_file_name(SEAL_FILE))
+                .ok()?
+                .try_into()
+                .ok()
+        });
         Self(Arc::new(GateState {
+            seal: Mutex::new(seal.map(FoundingSeal)),
             record: watch::Sender::new(record),
             rule: Mutex::new(rule),
             changes: AtomicU64::new(0),
@@ -96,6 +113,43 @@ impl FoundingGate {
         self.0.record.send_replace(record);
         self.0.changes.fetch_add(1, Ordering::SeqCst);
         tracing::info!(%record, "the cluster has a new founding");
+        Ok(())
+    }
+
+    /// What this process says in a handshake.
+    pub(crate) fn tell(&self, own: &CertifiedKey) -> ToldFounding {
+        let founding = self.record().newest;
+        let seal = own.seal_founding(founding).or(*self.0.seal.lock());
+        ToldFounding { founding, seal }
+    }
+
+    /// Takes note of what a server has said in a handshake. A block server needs the seal.
+    pub(crate) fn hear_from(
+        &self,
+        peer: &PeerCertificate,
+        told: Option<ToldFounding>,
+    ) -> io::Result<()> {
+        let Some(ToldFounding { founding, seal }) = told else {
+            return Ok(());
+        };
+        let (own, blocks) = (&peer.verified_by, Some(ProcessRole::Blocks));
+        if peer.claims.holder.process_role() == blocks {
+            let seals = seal.zip(own.seal_founding(founding));
+            if !seals.is_some_and(|(told, expected)| told.matches(&expected)) {
+                return Ok(());
+            }
+        }
+        self.hear(founding)?;
+        let must_keep = own.claims().holder.process_role() == blocks
+            && founding == self.record().newest
+            && founding != FoundingRecord::default().newest;
+        let mut kept = self.0.seal.lock();
+        if let Some(seal) = seal.filter(|seal| must_keep && Some(*seal) != *kept) {
+            if let Some((path, replace)) = &self.0.file {
+                replace(&path.with_file_name(SEAL_FILE), &seal.0)?;
+            }
+            *kept = Some(seal);
+        }
         Ok(())
     }
 

@@ -46,11 +46,6 @@ impl FrameReader {
         }
     }
 
-    /// Returns the socket; `None` if bytes are buffered.
-    pub(crate) fn into_socket(self) -> Option<ReadSide> {
-        (self.buffered() == 0).then_some(self.socket)
-    }
-
     /// Returns the number of buffered bytes.
     pub(crate) const fn buffered(&self) -> usize {
         self.end - self.start
@@ -80,8 +75,23 @@ impl FrameReader {
             return Ok(Bytes::new());
         }
         let mut out = payload_buffer(length);
-        self.fill_up(std::slice::from_mut(&mut out), length).await?;
+        self.append(&mut out, length).await?;
         Ok(out.freeze())
+    }
+
+    /// Waits until the next `length` bytes are buffered, or the buffer is full.
+    pub(crate) async fn prefetch(&mut self, length: usize) -> io::Result<()> {
+        while self.buffered() < length.min(BUFFER_BYTES) {
+            if self.fill().await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends exactly `length` bytes to `out`, which must have room for them.
+    pub(crate) async fn append(&mut self, out: &mut BytesMut, length: usize) -> io::Result<()> {
+        self.fill_up(std::slice::from_mut(out), length).await
     }
 
     /// Fills all parts in order, without allocating memory.

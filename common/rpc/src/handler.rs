@@ -6,12 +6,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use eggs_proto::credential::{CertificateClaims, CertificateHolder};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{AdmissionVerdict, ClientIdentity, MessageKind};
 use tokio::time::Instant;
 
+use crate::CertifiedKey;
 use crate::answer::Answer;
+use crate::handshake::PeerCertificate;
 use crate::server::RateLimitedLog;
 
 /// A received request.
@@ -48,13 +51,28 @@ pub struct Peer {
     pub address: SocketAddr,
     /// Program name that the client claims, for logs.
     pub program: String,
-    /// False for servers and collectors. It follows from role and program, because a client may
-    /// have the cluster secret, too. It is for statistics, not for rights.
+    /// False for servers and collectors. It is for statistics, not for rights.
     pub is_client: bool,
+    pub(crate) certificate: Arc<PeerCertificate>,
     pub(crate) log: Arc<RateLimitedLog>,
 }
 
 impl Peer {
+    /// What the certificate of the peer says.
+    pub fn claims(&self) -> &CertificateClaims {
+        &self.certificate.claims
+    }
+
+    /// The authenticated name and role.
+    pub fn holder(&self) -> &CertificateHolder {
+        &self.claims().holder
+    }
+
+    /// Verifies the certificate again. Its authority may have been retired since the handshake.
+    pub fn is_trusted_by(&self, own: &CertifiedKey) -> bool {
+        own.tls.trusts_chain(&self.certificate.chain)
+    }
+
     /// Logs a refused request that no correct program sends. Writes at most one line per host every
     /// ten seconds.
     pub fn complain(&self, reason: &dyn Display) {

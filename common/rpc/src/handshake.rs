@@ -1,33 +1,29 @@
-//! Both sides of the handshake, with the messages of [`eggs_proto::hello`].
+//! Opens a connection: mutual TLS, and then the two messages of [`eggs_proto::hello`].
 //!
-//! **Invariant:** before the last message, a peer can make this process read at most
-//! [`MESSAGE_BYTES_MAX`] bytes per message.
-//!
-//! The accepting side proves its secret first. So a correct peer with the wrong secret can report
-//! the problem. An attacker learns only an HMAC over two nonces.
+//! **Invariant:** no byte of a peer reaches our own parsers before `rustls` has verified its
+//! certificate.
 
 use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use eggs_proto::founding::Founding;
-use eggs_proto::hello::{
-    Challenge, Confirm, HELLO_VERSION_ENCRYPTED, Hello, Nonces, PeerRole, Side, WANTED_ENCRYPTION,
-    Welcome,
-};
+use eggs_proto::credential::CertificateClaims;
+use eggs_proto::hello::{Hello, PeerRole, ToldFounding, Welcome, WireProtection};
 use eggs_proto::{
-    AdmissionVerdict, ClientIdentity, Direction, Header, MessageKind, PROTOCOL_VERSION,
-    PROTOCOL_VERSION_MIN, TraceField, decode,
+    AdmissionVerdict, BadHeader, Direction, HEADER_BYTES, Header, MessageKind, PROTOCOL_VERSION,
+    PROTOCOL_VERSION_MIN, TraceField, encode,
 };
+use rustls::pki_types::CertificateDer;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::encryption::{Encryption, EncryptionWish};
+use crate::credentials::x509::read_claims;
 use crate::founding_gate::GatePass;
-use crate::frame_reader::{FrameReader, ReadError};
-use crate::transport::{ReadSide, WriteSide};
-use crate::{Credentials, encryption, transport};
+use crate::frame_reader::FrameReader;
+use crate::tls::{self, EncryptedStream};
+use crate::transport::{self, WriteSide};
+use crate::{CertifiedKey, Credentials};
 
 /// Maximum size of a handshake message, in bytes.
 const MESSAGE_BYTES_MAX: u32 = 1024;
@@ -39,41 +35,63 @@ const DEADLINE_MS: u32 = 5_000;
 /// Why a handshake failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum HandshakeError {
-    #[error("{0}")]
-    Read(#[from] ReadError),
     #[error("connection lost: {0}")]
-    Io(#[from] io::Error),
-    #[error("peer closed the connection during the handshake")]
-    Closed,
-    #[error("message before the handshake")]
-    NotHello,
+    Io(io::Error),
+    #[error("TLS failed: {0}")]
+    Tls(rustls::Error),
+    #[error("{0}")]
+    Header(#[from] BadHeader),
     #[error("malformed handshake")]
     Malformed,
     #[error("no protocol version in common: peer speaks {min} to {max}")]
     Version { min: u8, max: u8 },
-    #[error("peer does not know the secret of its role")]
+    #[error("the certificates of the two ends have different authorities")]
     Unauthorized,
     #[error("{0}")]
     NotAdmitted(AdmissionVerdict),
-    #[error("encryption was turned off by somebody on the network")]
-    Downgraded,
-    #[error("encryption is required, and the server does not offer it: upgrade the server")]
-    NotEncrypted,
+    #[error("the server is {name}, but {verdict}")]
+    InvalidServer {
+        name: String,
+        verdict: AdmissionVerdict,
+    },
     #[error("the two servers belong to different foundings of the cluster")]
     OtherFounding,
 }
 
-/// What the accepting side knows about its peer.
-pub(crate) struct AcceptedPeer {
-    pub(crate) connection: HandshakeConnection,
-    pub(crate) role: PeerRole,
-    pub(crate) identity: Option<Arc<ClientIdentity>>,
-    pub(crate) program: String,
-    /// The founding that a server has told.
-    founding: Option<Founding>,
+impl From<io::Error> for HandshakeError {
+    fn from(error: io::Error) -> Self {
+        use rustls::AlertDescription::{BadCertificate, DecryptError, UnknownCA};
+        use rustls::Error::{AlertReceived, InvalidCertificate};
+        match error.downcast() {
+            Ok(
+                InvalidCertificate(_) | AlertReceived(UnknownCA | BadCertificate | DecryptError),
+            ) => Self::Unauthorized,
+            Ok(other) => Self::Tls(other),
+            Err(error) => Self::Io(error),
+        }
+    }
 }
 
-/// A connection during its handshake.
+/// The verified certificate of a peer.
+#[derive(Debug)]
+pub(crate) struct PeerCertificate {
+    pub(crate) claims: CertificateClaims,
+    pub(crate) chain: Vec<CertificateDer<'static>>,
+    /// Our own credential during the handshake.
+    pub(crate) verified_by: Arc<CertifiedKey>,
+}
+
+/// A connection whose ends know each other.
+pub(crate) struct TlsSession {
+    /// Boxed, because it is large and moves through several futures.
+    stream: Box<EncryptedStream>,
+    pub(crate) peer: Arc<PeerCertificate>,
+    pub(crate) protection: WireProtection,
+    /// Set if this process has a gate.
+    pub(crate) pass: Option<GatePass>,
+}
+
+/// A connection after its handshake.
 pub(crate) struct HandshakeConnection {
     pub(crate) reader: FrameReader,
     pub(crate) writer: WriteSide,
@@ -81,414 +99,255 @@ pub(crate) struct HandshakeConnection {
     pub(crate) pass: Option<GatePass>,
 }
 
-/// Runs the connecting side.
-pub(crate) async fn connect(
-    stream: TcpStream,
-    credentials: &Credentials,
-    program: &str,
-) -> Result<HandshakeConnection, HandshakeError> {
-    let mut connection = HandshakeConnection::new(transport::split_plain(stream));
-    let (role, secret) = (credentials.role(), credentials.own_secret());
-    let connecting = nonce()?;
-    let insists = matches!(
-        credentials.encryption,
-        Encryption::Required | Encryption::Metadata
-    );
-    let hello = Hello {
-        version_min: if insists {
-            HELLO_VERSION_ENCRYPTED
-        } else {
-            PROTOCOL_VERSION_MIN
-        },
-        version_max: HELLO_VERSION_ENCRYPTED,
-        role,
-        nonce: connecting,
-        program: sanitized(program),
-    };
-    let identity = credentials.identity().map(|known| &known.identity);
-    let request = Direction::Request;
-    match identity {
-        // Servers that know no identities ignore it, and then prove another secret.
-        Some(identity) => connection.send(request, 0, &(&hello, identity)).await?,
-        None => connection.send(request, 0, &hello).await?,
-    }
-    let challenge: Challenge = connection.receive(Direction::Answer, 0).await?;
-    if !(PROTOCOL_VERSION_MIN..=HELLO_VERSION_ENCRYPTED).contains(&challenge.version) {
-        return Err(HandshakeError::Version {
-            min: challenge.version,
-            max: challenge.version,
-        });
-    }
-    let mut nonces = Nonces {
-        connecting,
-        accepting: challenge.nonce,
-    };
-    if !secret.verify(Side::Accepting, role, &nonces, &challenge.proof) {
-        return Err(HandshakeError::Unauthorized);
-    }
-    let encrypts = challenge.version == HELLO_VERSION_ENCRYPTED;
-    if encrypts {
-        (connection, nonces) = connection.encrypt(Side::Connecting, &nonces).await?;
-    } else if challenge.nonce.ends_with(&WANTED_ENCRYPTION) {
-        return Err(HandshakeError::Downgraded);
-    } else if insists {
-        return Err(HandshakeError::NotEncrypted);
-    }
-    let proof = secret.prove(Side::Connecting, role, &nonces);
-    let confirm = Confirm { proof };
-    let gate = credentials.gate.as_ref();
-    let founding = gate.map(|gate| gate.record().newest);
-    match founding {
-        Some(founding) => connection.send(request, 1, &(confirm, founding)).await?,
-        None => connection.send(request, 1, &confirm).await?,
-    }
-    if encrypts {
-        let Confirm { proof } = connection.receive(Direction::Answer, 1).await?;
-        if !secret.verify(Side::Accepting, role, &nonces, &proof) {
-            return Err(HandshakeError::Unauthorized);
+/// An open connection that another program takes over, such as the kernel.
+pub struct DetachedConnection {
+    /// The socket, which blocks. Its next bytes are those of a request.
+    pub socket: std::net::TcpStream,
+    /// The keys of AES-128-GCM; `None` if a block server goes on in the clear.
+    pub secrets: Option<rustls::ExtractedSecrets>,
+}
+
+impl TlsSession {
+    /// Runs the connecting side.
+    pub(crate) async fn connect(
+        stream: TcpStream,
+        credentials: &Credentials,
+        program: &str,
+    ) -> Result<Self, HandshakeError> {
+        let own = credentials.current();
+        let mut session = Self::new(Box::pin(own.tls.connect(stream)).await?, &own)?;
+        let server = session.peer.clone();
+        let verdict = credentials.judge_peer(&server.claims);
+        if verdict != AdmissionVerdict::Accepted {
+            let name = server.claims.holder.to_string();
+            return Err(HandshakeError::InvalidServer { name, verdict });
         }
-    }
-    if identity.is_none() {
-        let (Welcome, heard) = connection.receive_with_founding(Direction::Answer).await?;
+        let gate = credentials.gate.as_ref();
+        let hello = Hello {
+            version_min: PROTOCOL_VERSION_MIN,
+            version_max: PROTOCOL_VERSION,
+            program: sanitized(program),
+            founding: gate.map(|gate| gate.tell(&own)),
+        };
+        session.send(Direction::Request, &hello).await?;
+        let welcome: Welcome = session.receive(Direction::Answer).await?;
+        if !(PROTOCOL_VERSION_MIN..=PROTOCOL_VERSION).contains(&welcome.version) {
+            let (min, max) = (welcome.version, welcome.version);
+            return Err(HandshakeError::Version { min, max });
+        }
         if let Some(gate) = gate {
-            heard.map_or(Ok(()), |heard| gate.hear(heard))?;
+            gate.hear_from(&server, welcome.founding)?;
             // The peer has judged the founding that it was told, not one that was learned since.
-            let pass = gate.admit(founding);
-            connection.pass = Some(pass.ok_or(HandshakeError::OtherFounding)?);
+            let told = hello.founding.map(|told| told.founding);
+            let agrees = welcome
+                .founding
+                .is_none_or(|heard| Some(heard.founding) == told);
+            let pass = gate.admit(told).filter(|_| agrees);
+            session.pass = Some(pass.ok_or(HandshakeError::OtherFounding)?);
         }
-        return Ok(connection);
-    }
-    match connection.receive(Direction::Answer, 1).await? {
-        AdmissionVerdict::Accepted => Ok(connection),
-        AdmissionVerdict::NotReady => Err(HandshakeError::Closed), // a later attempt succeeds
-        verdict => Err(HandshakeError::NotAdmitted(verdict)),
-    }
-}
-
-/// Runs the accepting side until the peer has proved its secret. [`HandshakeConnection::welcome`]
-/// or [`HandshakeConnection::tell_verdict`] must follow.
-pub(crate) async fn accept(
-    stream: TcpStream,
-    credentials: &Credentials,
-    wish: EncryptionWish,
-) -> Result<AcceptedPeer, HandshakeError> {
-    let mut connection = HandshakeConnection::new(transport::split_plain(stream));
-    let body = connection.receive_body(Direction::Request, 0).await?;
-    let (hello, rest) =
-        postcard::take_from_bytes::<Hello>(&body).map_err(|_| HandshakeError::Malformed)?;
-    let role = hello.role;
-    let identity = match (role, rest) {
-        (_, []) | (PeerRole::Server, _) => None,
-        (PeerRole::Client, rest) => Some(identity_of(rest)?),
-    };
-    let secret = match &identity {
-        Some(identity) => credentials.secret_of_identity(identity),
-        None => credentials.secret_of(role),
-    };
-    let secret = secret.ok_or(HandshakeError::Unauthorized)?;
-    let version = version_for(&hello, wish);
-    let mut accepting = nonce()?;
-    if wish != EncryptionWish::Plain {
-        accepting[8..].copy_from_slice(&WANTED_ENCRYPTION);
-    }
-    let mut nonces = Nonces {
-        connecting: hello.nonce,
-        accepting,
-    };
-    let (Ok(offered) | Err(offered)) = version;
-    let challenge = Challenge {
-        version: offered,
-        nonce: accepting,
-        proof: secret.prove(Side::Accepting, role, &nonces),
-    };
-    connection.send(Direction::Answer, 0, &challenge).await?;
-    if version.is_err() {
-        // The peer knows our version now, and disconnects.
-        return Err(HandshakeError::Version {
-            min: hello.version_min,
-            max: hello.version_max,
-        });
-    }
-    let encrypts = offered == HELLO_VERSION_ENCRYPTED;
-    if encrypts {
-        (connection, nonces) = connection.encrypt(Side::Accepting, &nonces).await?;
-    }
-    let received = connection.receive_with_founding(Direction::Request);
-    let (confirm, founding): (Confirm, _) = received.await?;
-    if !secret.verify(Side::Connecting, role, &nonces, &confirm.proof) {
-        return Err(HandshakeError::Unauthorized);
-    }
-    if encrypts {
-        let proof = secret.prove(Side::Accepting, role, &nonces);
-        connection
-            .send(Direction::Answer, 1, &Confirm { proof })
-            .await?;
-    }
-    Ok(AcceptedPeer {
-        connection,
-        role,
-        identity: identity.map(Arc::new),
-        program: sanitized(&hello.program),
-        founding: founding.filter(|_| role == PeerRole::Server),
-    })
-}
-
-/// Returns the version to use. The error is the version to report to a peer that does not know it.
-fn version_for(hello: &Hello, wish: EncryptionWish) -> Result<u8, u8> {
-    let knows = |version| (hello.version_min..=hello.version_max).contains(&version);
-    match wish {
-        EncryptionWish::Required | EncryptionWish::IfPossible if knows(HELLO_VERSION_ENCRYPTED) => {
-            Ok(HELLO_VERSION_ENCRYPTED)
+        if welcome.verdict != AdmissionVerdict::Accepted {
+            return Err(HandshakeError::NotAdmitted(welcome.verdict));
         }
-        EncryptionWish::Required => Err(HELLO_VERSION_ENCRYPTED),
-        EncryptionWish::IfPossible | EncryptionWish::Plain if knows(PROTOCOL_VERSION) => {
-            Ok(PROTOCOL_VERSION)
+        let may_be_clear = credentials.holder().peer_role() == PeerRole::Client
+            && server.claims.holder.may_answer(MessageKind::Block);
+        if welcome.protection == WireProtection::Clear && !may_be_clear {
+            return Err(HandshakeError::Malformed);
         }
-        EncryptionWish::Plain if knows(HELLO_VERSION_ENCRYPTED) => Ok(HELLO_VERSION_ENCRYPTED),
-        EncryptionWish::IfPossible | EncryptionWish::Plain => Err(PROTOCOL_VERSION),
+        session.protection = welcome.protection;
+        Ok(session)
     }
-}
 
-impl AcceptedPeer {
+    /// Runs the accepting side up to the peer's message. [`Self::welcome`] must follow.
+    pub(crate) async fn accept(
+        stream: TcpStream,
+        credentials: &Credentials,
+    ) -> Result<(Self, Hello), HandshakeError> {
+        let own = credentials.current();
+        let mut session = Self::new(Box::pin(own.tls.accept(stream)).await?, &own)?;
+        let mut hello: Hello = session.receive(Direction::Request).await?;
+        let (min, max) = (hello.version_min, hello.version_max);
+        if !(min..=max).contains(&PROTOCOL_VERSION) {
+            session.welcome(AdmissionVerdict::Unsupported, None).await?;
+            return Err(HandshakeError::Version { min, max });
+        }
+        hello.program = sanitized(&hello.program);
+        Ok((session, hello))
+    }
+
+    fn new(stream: EncryptedStream, own: &Arc<CertifiedKey>) -> Result<Self, HandshakeError> {
+        let chain = stream
+            .get_ref()
+            .1
+            .peer_certificates()
+            .unwrap_or_default()
+            .to_vec();
+        let claims = chain
+            .first()
+            .and_then(read_claims)
+            .ok_or(HandshakeError::Malformed)?;
+        Ok(Self {
+            stream: Box::new(stream),
+            peer: Arc::new(PeerCertificate {
+                claims,
+                chain,
+                verified_by: own.clone(),
+            }),
+            protection: WireProtection::Encrypted,
+            pass: None,
+        })
+    }
+
     /// Compares the foundings. A server with an older one learns the newer one before it is
-    /// refused. Returns what [`HandshakeConnection::welcome`] has to tell the peer.
+    /// refused. Returns what [`Self::welcome`] has to tell the peer.
     pub(crate) async fn pass_gate(
         &mut self,
         credentials: &Credentials,
-    ) -> Result<Option<Founding>, HandshakeError> {
+        hello: &Hello,
+    ) -> Result<Option<ToldFounding>, HandshakeError> {
         let Some(gate) = &credentials.gate else {
             return Ok(None);
         };
-        self.founding.map_or(Ok(()), |heard| gate.hear(heard))?;
-        self.connection.pass = gate.admit(self.founding);
-        if self.connection.pass.is_some() {
-            return Ok(self.founding);
+        let heard = hello
+            .founding
+            .filter(|_| self.peer.claims.holder.peer_role() == PeerRole::Server);
+        gate.hear_from(&self.peer, heard)?;
+        self.pass = gate.admit(heard.map(|told| told.founding));
+        let own = heard.map(|_| gate.tell(&self.peer.verified_by));
+        if self.pass.is_none() {
+            self.welcome(AdmissionVerdict::NotReady, own).await?;
+            return Err(HandshakeError::OtherFounding);
         }
-        let newest = gate.record().newest;
-        if self.founding.is_some_and(|heard| heard < newest) {
-            self.connection.welcome(Some(newest)).await?;
-        }
-        Err(HandshakeError::OtherFounding)
-    }
-}
-
-impl HandshakeConnection {
-    fn new((reader, writer): (ReadSide, WriteSide)) -> Self {
-        Self {
-            reader: FrameReader::new(reader),
-            writer,
-            pass: None,
-        }
+        Ok(own)
     }
 
-    /// Continues in a TLS session. The new nonces are known only to its two ends.
-    async fn encrypt(self, side: Side, nonces: &Nonces) -> Result<(Self, Nonces), HandshakeError> {
-        let reader = self.reader.into_socket();
-        let stream = reader.and_then(|reader| transport::join_plain(reader, self.writer));
-        let stream = stream.ok_or(HandshakeError::Malformed)?;
-        let stream = match side {
-            Side::Connecting => encryption::connect(stream).await?,
-            Side::Accepting => encryption::accept(stream).await?,
-        };
-        let nonces = encryption::session_nonces(&stream, nonces)?;
-        Ok((Self::new(transport::split_encrypted(stream)), nonces))
-    }
-
-    /// Sends the last message. The connection is open after it.
-    pub(crate) async fn welcome(&mut self, own: Option<Founding>) -> Result<(), HandshakeError> {
-        match own {
-            Some(own) => self.send(Direction::Answer, 1, &(Welcome, own)).await,
-            None => self.send(Direction::Answer, 1, &Welcome).await,
-        }
-    }
-
-    /// Sends the last message to a restricted client. The connection is open if it is accepted.
-    pub(crate) async fn tell_verdict(
+    /// Sends the last message.
+    pub(crate) async fn welcome(
         &mut self,
         verdict: AdmissionVerdict,
+        founding: Option<ToldFounding>,
     ) -> Result<(), HandshakeError> {
-        self.send(Direction::Answer, 1, &verdict).await
+        let welcome = Welcome {
+            version: PROTOCOL_VERSION,
+            verdict,
+            founding,
+            protection: self.protection,
+        };
+        self.send(Direction::Answer, &welcome).await
     }
 
-    async fn send<M: Serialize>(
+    /// Ends the handshake.
+    pub(crate) fn split(self) -> io::Result<HandshakeConnection> {
+        let (reader, writer) = match self.protection {
+            WireProtection::Encrypted => transport::split_encrypted(*self.stream),
+            WireProtection::Clear => transport::split_plain(tls::take_apart(*self.stream)?.0),
+        };
+        Ok(HandshakeConnection {
+            reader: FrameReader::new(reader),
+            writer,
+            pass: self.pass,
+        })
+    }
+
+    /// Ends the handshake, and leaves the connection to another program.
+    pub(crate) fn detach(self) -> io::Result<DetachedConnection> {
+        let (socket, session) = tls::take_apart(*self.stream)?;
+        let socket = socket.into_std()?;
+        socket.set_nonblocking(false)?;
+        let secrets = match self.protection {
+            WireProtection::Encrypted => Some(
+                session
+                    .dangerous_extract_secrets()
+                    .map_err(io::Error::other)?,
+            ),
+            WireProtection::Clear => None,
+        };
+        Ok(DetachedConnection { socket, secrets })
+    }
+
+    async fn send(
         &mut self,
         direction: Direction,
-        step: u64,
-        message: &M,
+        message: &impl Serialize,
     ) -> Result<(), HandshakeError> {
-        let body = postcard::to_stdvec(message).map_err(|_| HandshakeError::Malformed)?;
-        let header = Header {
-            direction,
-            kind: MessageKind::Hello,
-            trace: TraceField::Absent,
-            request: step,
-            deadline_ms: DEADLINE_MS,
-            body_bytes: u32::try_from(body.len()).map_err(|_| HandshakeError::Malformed)?,
-            payload_bytes: 0,
-        };
-        let frame = [&header.encode()[..], &body].concat();
-        self.writer.write_all(&frame).await?;
-        Ok(())
+        let body = encode(message);
+        let body_bytes = u32::try_from(body.len()).map_err(|_| HandshakeError::Malformed)?;
+        let frame = [&hello_header(direction, body_bytes).encode()[..], &body].concat();
+        self.stream.write_all(&frame).await?;
+        Ok(self.stream.flush().await?)
     }
 
     async fn receive<M: DeserializeOwned>(
         &mut self,
         direction: Direction,
-        step: u64,
     ) -> Result<M, HandshakeError> {
-        let body = self.receive_body(direction, step).await?;
-        postcard::from_bytes(&body).map_err(|_| HandshakeError::Malformed)
-    }
-
-    /// Receives the last message of a direction, and the founding that follows it between servers.
-    async fn receive_with_founding<M: DeserializeOwned>(
-        &mut self,
-        direction: Direction,
-    ) -> Result<(M, Option<Founding>), HandshakeError> {
-        let body = self.receive_body(direction, 1).await?;
-        let taken = postcard::take_from_bytes(&body);
-        let (message, rest) = taken.map_err(|_| HandshakeError::Malformed)?;
-        let founding = (!rest.is_empty()).then(|| decode(rest)).transpose();
-        Ok((message, founding.map_err(|_| HandshakeError::Malformed)?))
-    }
-
-    async fn receive_body(
-        &mut self,
-        direction: Direction,
-        step: u64,
-    ) -> Result<Bytes, HandshakeError> {
-        let header = self.reader.header().await?.ok_or(HandshakeError::Closed)?;
-        if header.kind != MessageKind::Hello || header.direction != direction {
-            return Err(HandshakeError::NotHello);
-        }
-        let is_plain = header.payload_bytes == 0 && header.trace == TraceField::Absent;
-        let expected = header.request == step && is_plain;
-        if !expected || header.body_bytes > MESSAGE_BYTES_MAX {
+        let mut header = [0; HEADER_BYTES];
+        self.stream.read_exact(&mut header).await?;
+        let header = Header::decode(&header)?;
+        let expected = Header {
+            deadline_ms: header.deadline_ms,
+            ..hello_header(direction, header.body_bytes.min(MESSAGE_BYTES_MAX))
+        };
+        if header != expected {
             return Err(HandshakeError::Malformed);
         }
-        Ok(self.reader.bytes(header.body_bytes as usize).await?)
+        let mut body = vec![0; header.body_bytes as usize];
+        self.stream.read_exact(&mut body).await?;
+        // A later version may append fields.
+        postcard::from_bytes(&body).map_err(|_| HandshakeError::Malformed)
     }
 }
 
-fn identity_of(bytes: &[u8]) -> Result<ClientIdentity, HandshakeError> {
-    let identity: ClientIdentity = decode(bytes).map_err(|_| HandshakeError::Malformed)?;
-    identity.check().map_err(|_| HandshakeError::Malformed)?;
-    Ok(identity)
-}
-
-fn nonce() -> io::Result<[u8; 16]> {
-    let mut nonce = [0; 16];
-    getrandom::fill(&mut nonce).map_err(io::Error::other)?;
-    Ok(nonce)
+const fn hello_header(direction: Direction, body_bytes: u32) -> Header {
+    Header {
+        direction,
+        kind: MessageKind::Hello,
+        trace: TraceField::Absent,
+        request: 0,
+        deadline_ms: DEADLINE_MS,
+        body_bytes,
+        payload_bytes: 0,
+    }
 }
 
 /// Returns a program name that is safe to log.
 fn sanitized(program: &str) -> String {
-    let mut out = String::new();
-    for c in program.chars().filter(|c| c.is_ascii_graphic()) {
-        if out.len() == PROGRAM_BYTES_MAX {
-            break;
-        }
-        out.push(c);
-    }
-    out
+    program
+        .chars()
+        .filter(char::is_ascii_graphic)
+        .take(PROGRAM_BYTES_MAX)
+        .collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::HEADER_BYTES;
-    use eggs_proto::hello::Secret;
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpListener;
-
     use super::*;
-
-    async fn socket_pair() -> (TcpStream, TcpStream) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let near = TcpStream::connect(listener.local_addr().unwrap());
-        let (near, far) = tokio::join!(near, listener.accept());
-        (near.unwrap(), far.unwrap().0)
-    }
-
-    /// What is between the client and the server.
-    #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    enum Network {
-        Honest,
-        /// An attacker with a TLS session on each side, who forwards everything.
-        TwoSessions,
-        /// An attacker who removes the offer to encrypt.
-        StripsOffer,
-    }
-
-    /// Forwards a frame, and limits the versions if it is a `Hello`.
-    async fn forward_frame(from: &mut TcpStream, to: &mut TcpStream, version_max: Option<u8>) {
-        let mut frame = vec![0; HEADER_BYTES];
-        from.read_exact(&mut frame).await.unwrap();
-        let header = Header::decode(frame[..].try_into().unwrap()).unwrap();
-        frame.resize(HEADER_BYTES + header.body_bytes as usize, 0);
-        let body = &mut frame[HEADER_BYTES..];
-        from.read_exact(body).await.unwrap();
-        if let Some(version_max) = version_max {
-            let hello: Hello = postcard::from_bytes(body).unwrap();
-            let hello = Hello {
-                version_max,
-                ..hello
-            };
-            body.copy_from_slice(&postcard::to_stdvec(&hello).unwrap());
-        }
-        to.write_all(&frame).await.unwrap();
-    }
-
-    async fn handshake(
-        network: Network,
-        wish: EncryptionWish,
-    ) -> (Result<bool, HandshakeError>, Result<bool, HandshakeError>) {
-        let secret = Secret::new([7; 32]);
-        let client = Credentials::client(secret.derive_client());
-        let server = Credentials::server(secret);
-        let ((client_end, mut near), (mut far, server_end)) =
-            tokio::join!(socket_pair(), socket_pair());
-        tokio::spawn(async move {
-            if network == Network::StripsOffer {
-                forward_frame(&mut near, &mut far, Some(PROTOCOL_VERSION)).await;
-            }
-            if network == Network::TwoSessions {
-                forward_frame(&mut near, &mut far, None).await;
-                forward_frame(&mut far, &mut near, None).await;
-                let sessions = tokio::join!(encryption::accept(near), encryption::connect(far));
-                let (mut near, mut far) = (sessions.0.unwrap(), sessions.1.unwrap());
-                let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
-            } else {
-                let _ = tokio::io::copy_bidirectional(&mut near, &mut far).await;
-            }
-        });
-        let is_encrypted = |connection: &HandshakeConnection| {
-            matches!(connection.writer, WriteSide::Encrypted { .. })
-        };
-        let accepting = async {
-            let mut peer = accept(server_end, &server, wish).await?;
-            peer.connection.welcome(None).await?;
-            Ok(is_encrypted(&peer.connection))
-        };
-        let connecting = async { Ok(is_encrypted(&connect(client_end, &client, "test").await?)) };
-        tokio::join!(connecting, accepting)
-    }
+    use crate::test_cluster::named;
 
     #[tokio::test]
-    async fn attackers_on_the_network_are_noticed() {
-        use EncryptionWish::{IfPossible, Plain, Required};
-        for (wish, encrypts) in [(Plain, false), (IfPossible, true), (Required, true)] {
-            let (client, server) = handshake(Network::Honest, wish).await;
-            assert_eq!((client.unwrap(), server.unwrap()), (encrypts, encrypts));
-        }
-        for wish in [IfPossible, Required] {
-            let (client, server) = handshake(Network::TwoSessions, wish).await;
-            assert!(matches!(server, Err(HandshakeError::Unauthorized)));
-            assert!(client.is_err());
-        }
-        let (client, server) = handshake(Network::StripsOffer, IfPossible).await;
-        assert!(matches!(client, Err(HandshakeError::Downgraded)));
-        assert!(server.is_err());
+    async fn a_peer_without_a_common_version_learns_ours() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let near = TcpStream::connect(listener.local_addr().unwrap())
+            .await
+            .unwrap();
+        let (far, server) = (listener.accept().await.unwrap().0, named("shard0"));
+        let connecting = async {
+            let own = named("client").current();
+            let mut session = TlsSession::new(own.tls.connect(near).await?, &own)?;
+            let hello = Hello {
+                version_min: 7,
+                version_max: 9,
+                program: "future".into(),
+                founding: None,
+            };
+            session.send(Direction::Request, &hello).await?;
+            session.receive::<Welcome>(Direction::Answer).await
+        };
+        let (welcome, accepted) = tokio::join!(connecting, TlsSession::accept(far, &server));
+        assert_eq!(welcome.unwrap().version, PROTOCOL_VERSION);
+        assert!(matches!(
+            accepted,
+            Err(HandshakeError::Version { min: 7, max: 9 })
+        ));
     }
 
     #[test]

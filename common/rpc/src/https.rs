@@ -1,15 +1,20 @@
-//! TLS 1.3 with the operator's certificate, for browsers and S3 clients. Connections within the
-//! cluster need no certificates: see `encryption.rs`.
+//! TLS 1.3 for browsers and S3 clients, with the operator's certificate or a self-signed one.
+//!
+//! The authority of the cluster signs neither: a browser that trusted it would accept its
+//! certificates for any site.
 
 use std::io;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, KeyPair, SanType};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use sha2::{Digest as _, Sha256};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 
@@ -19,6 +24,30 @@ const HANDSHAKE: Duration = Duration::from_secs(10);
 
 /// A connection after its handshake.
 pub type HttpsStream<S> = tokio_rustls::server::TlsStream<S>;
+
+/// A self-signed certificate with an ECDSA P-256 key. It does not expire, and is no authority.
+pub struct SelfSignedCertificate {
+    /// The certificate, as PEM.
+    pub certificate: String,
+    /// Its private key, as PEM.
+    pub key: String,
+}
+
+impl SelfSignedCertificate {
+    /// Makes a certificate for a server at this address.
+    pub fn generate(name: &str, address: IpAddr) -> io::Result<Self> {
+        let key =
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(io::Error::other)?;
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.subject_alt_names = vec![SanType::IpAddress(address)];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+        Ok(Self {
+            certificate: params.self_signed(&key).map_err(io::Error::other)?.pem(),
+            key: key.serialize_pem(),
+        })
+    }
+}
 
 /// Accepts TLS connections with a certificate from files.
 #[derive(Debug)]
@@ -36,6 +65,13 @@ impl HttpsAcceptor {
             certificate: certificate.into(),
             key: key.into(),
         })
+    }
+
+    /// The SHA-256 fingerprint of the certificate in the file, as `openssl x509` prints it.
+    pub fn fingerprint(&self) -> io::Result<String> {
+        let first = CertificateDer::from_pem_file(&self.certificate).map_err(io::Error::other)?;
+        let hash: [u8; 32] = Sha256::digest(&first).into();
+        Ok(hash.map(|byte| format!("{byte:02X}")).join(":"))
     }
 
     /// Runs the handshake, for ten seconds at most.

@@ -10,9 +10,9 @@
 //! use std::{sync::Arc, time::Duration};
 //!
 //! use bytes::Bytes;
-//! use eggs_proto::{MessageKind, hello::Secret};
+//! use eggs_proto::MessageKind;
 //! use eggs_rpc::{
-//!     Answer, Client, ClientLimits, Credentials, Handler, Peer, Request, Server, ServerLimits,
+//!     Answer, CertifiedKey, Client, ClientLimits, Handler, Peer, Request, Server, ServerLimits,
 //! };
 //!
 //! struct Echo;
@@ -23,10 +23,10 @@
 //!     }
 //! }
 //!
-//! let secret = Secret::new([1; 32]);
-//! let client = Credentials::client(secret.derive_client());
+//! let authority = CertifiedKey::found_cluster()?;
+//! let client = authority.issue("client".parse()?)?.into();
 //! let address = "127.0.0.1:0".parse()?;
-//! let credentials = Credentials::server(secret);
+//! let credentials = authority.issue("shard0".parse()?)?.into();
 //! let server = Server::bind(address, credentials, ServerLimits::default(), Arc::new(Echo))?;
 //! let address = server.local_addr();
 //! tokio::spawn(server.run(tokio_util::sync::CancellationToken::new()));
@@ -40,11 +40,11 @@
 //! # }
 //! ```
 //!
-//! **Invariant:** before both sides have proved their secret, they process only the messages of
-//! [`eggs_proto::hello`] and the handshake of TLS.
+//! **Invariant:** each connection begins with mutual TLS. A client sends a request only to a
+//! server whose certificate has the role for it.
 //!
-//! **Invariant:** the server allocates memory for a request only after it has checked the header
-//! and reserved the size from [`ServerLimits::payload_bytes_in_flight`].
+//! **Invariant:** the server fills memory with a request only after it has checked the header
+//! and charged those bytes to [`ServerLimits::payload_bytes_in_flight`].
 //!
 //! **Invariant:** the server did not execute a request whose error has [`Delivery::NotExecuted`].
 //! Any other failed request may have been executed. Repeat it only with the same request id.
@@ -56,7 +56,6 @@ mod client;
 pub mod clock;
 mod connection_table;
 mod credentials;
-mod encryption;
 mod error;
 mod filled_reply;
 mod founding_gate;
@@ -64,7 +63,6 @@ mod frame_reader;
 mod handler;
 mod handshake;
 mod https;
-mod identity_credential;
 mod limits;
 mod low_water;
 mod payload;
@@ -72,24 +70,27 @@ mod scatter;
 mod send_queue;
 mod server;
 mod socket;
+pub mod test_cluster;
+mod tls;
 mod token_bucket;
 mod trace_prefix;
 mod transport;
 mod writer;
 
 pub use answer::{Answer, Bulk, PayloadSource};
-pub use client::Client;
+pub use client::{Client, Target};
 pub use connection_table::{BusyGuard, ConnectionOwner, ConnectionPlace, ConnectionTable};
-pub use credentials::{Credentials, CredentialsError, read_secret};
+pub use credentials::{
+    BadCredential, CertifiedKey, Credentials, CredentialsError, ExistingFile, NewKey,
+};
 pub use eggs_proto::hello::PeerRole;
-pub use encryption::{BadEncryption, Encryption};
 pub use error::{Delivery, RpcError};
 pub use filled_reply::FilledReply;
 pub use founding_gate::FoundingGate;
 pub use frame_reader::payload_buffer;
 pub use handler::{Handler, Peer, Reply, Request};
-pub use https::{HttpsAcceptor, HttpsStream};
-pub use identity_credential::{BadCredential, ExistingFile, IdentityCredential};
+pub use handshake::DetachedConnection;
+pub use https::{HttpsAcceptor, HttpsStream, SelfSignedCertificate};
 pub use limits::{ClientLimits, ServerLimits};
 pub use payload::Payload;
 pub use server::{ActivityMeter, MetadataOperation, Server};

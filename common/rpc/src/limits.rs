@@ -17,9 +17,13 @@ pub struct ServerLimits {
     pub in_flight_per_connection: usize,
     /// Maximum size of all requests in memory, in bytes. Default: 512 MiB.
     ///
-    /// One identity gets a quarter of it, and all identities together half. Servers have a further
-    /// quarter as a reserve. A request that is larger than its limit is received alone.
+    /// One identity gets a quarter of it, and all identities together half. A host with the client
+    /// secret gets three quarters. Servers have a further quarter as a reserve. A request that is
+    /// larger than its limit counts as that limit.
     pub payload_bytes_in_flight: usize,
+    /// Size of the unread replies of one identity or host beyond which its requests wait, in bytes.
+    /// At four times this size, the server closes connections. Default: 64 MiB.
+    pub unread_reply_bytes: usize,
     /// Time-out of a handshake, in milliseconds. Default: 5 seconds.
     pub handshake_ms: u64,
     /// Time-out for receiving one frame, and for sending one batch of replies, in milliseconds.
@@ -41,6 +45,7 @@ impl Default for ServerLimits {
             handshakes: 1024,
             in_flight_per_connection: 1024,
             payload_bytes_in_flight: 512 << 20,
+            unread_reply_bytes: 64 << 20,
             handshake_ms: 5_000,
             frame_ms: 60_000,
             idle_ms: 600_000,

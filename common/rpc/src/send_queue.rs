@@ -15,11 +15,18 @@ use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant;
 
 use crate::Bulk;
+use crate::server::unread_replies::ReplyCharge;
 use crate::trace_prefix::TracePrefix;
 
 /// Approximate size of a batch, in bytes. The writer releases the slots of replies after each
 /// batch.
 const BATCH_BYTES: usize = 1 << 20;
+
+/// What a reply holds until it is written.
+pub(crate) struct ReplySlot {
+    pub(crate) _in_flight: OwnedSemaphorePermit,
+    pub(crate) _unread: Option<ReplyCharge>,
+}
 
 /// A frame to send.
 pub(crate) struct OutFrame {
@@ -32,7 +39,7 @@ pub(crate) struct OutFrame {
     pub(crate) body: Bytes,
     pub(crate) payload: Bulk,
     /// Released after the frame was written.
-    pub(crate) slot: Option<OwnedSemaphorePermit>,
+    pub(crate) slot: Option<ReplySlot>,
 }
 
 impl OutFrame {

@@ -1,7 +1,7 @@
-//! What precedes the body of a frame: the id of a trace, or the steps of a server.
+//! What precedes the body of a frame: the origin of a request, or the steps of a server.
 
 use bytes::BytesMut;
-use eggs_proto::{TraceField, TraceId, encode_steps};
+use eggs_proto::{RequestOrigin, TraceField, encode_steps};
 use eggs_trace::{OpenStep, StepRecorder};
 
 /// What precedes the body of a frame.
@@ -9,10 +9,10 @@ use eggs_trace::{OpenStep, StepRecorder};
 pub(crate) enum TracePrefix {
     #[default]
     Absent,
-    /// The request belongs to this trace.
-    Id(TraceId),
+    /// The request belongs to this trace and user.
+    Id(RequestOrigin),
     /// The same, and the answer shall begin with the server's steps.
-    WantsSteps(TraceId),
+    WantsSteps(RequestOrigin),
     /// The encoded steps of this server.
     Steps(Vec<u8>),
 }
@@ -20,10 +20,15 @@ pub(crate) enum TracePrefix {
 impl TracePrefix {
     /// The prefix of the request that `call` waits for.
     pub(crate) fn of_request(call: &OpenStep) -> Self {
-        match call.id() {
-            Some(id) if call.is_recorded() => Self::WantsSteps(id),
-            Some(id) => Self::Id(id),
-            None => Self::Absent,
+        let own_uid = || rustix::process::geteuid().as_raw();
+        let origin = RequestOrigin {
+            trace: call.id(),
+            uid: eggs_trace::current_uid().unwrap_or_else(own_uid),
+        };
+        if call.is_recorded() {
+            Self::WantsSteps(origin)
+        } else {
+            Self::Id(origin)
         }
     }
 
@@ -54,7 +59,7 @@ impl TracePrefix {
     pub(crate) fn len(&self) -> usize {
         match self {
             Self::Absent => 0,
-            Self::Id(_) | Self::WantsSteps(_) => TraceId::BYTES,
+            Self::Id(_) | Self::WantsSteps(_) => RequestOrigin::BYTES,
             Self::Steps(steps) => steps.len(),
         }
     }
@@ -62,7 +67,7 @@ impl TracePrefix {
     pub(crate) fn write(&self, to: &mut BytesMut) {
         match self {
             Self::Absent => {}
-            Self::Id(id) | Self::WantsSteps(id) => to.extend_from_slice(&id.to_bytes()),
+            Self::Id(origin) | Self::WantsSteps(origin) => to.extend_from_slice(&origin.to_bytes()),
             Self::Steps(steps) => to.extend_from_slice(steps),
         }
     }

@@ -11,8 +11,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::task::coop::consume_budget;
 use tokio::time::timeout;
 
-use crate::encryption::EncryptedStream;
 use crate::low_water::{self, LOW_WATER_MAX};
+use crate::tls::EncryptedStream;
 use crate::{PayloadSource, scatter};
 
 /// Size of the pieces in which an encrypted connection sends payloads that are not in memory, in
@@ -57,14 +57,6 @@ pub(crate) fn split_encrypted(stream: EncryptedStream) -> (ReadSide, WriteSide) 
         copied: Vec::new(),
     };
     (ReadSide::Encrypted(reader), writer)
-}
-
-/// Joins the sides of a connection in the clear. `None` if they are something else.
-pub(crate) fn join_plain(reader: ReadSide, writer: WriteSide) -> Option<TcpStream> {
-    match (reader, writer) {
-        (ReadSide::Plain { socket, .. }, WriteSide::Plain(writer)) => socket.reunite(writer).ok(),
-        (ReadSide::Plain { .. } | ReadSide::Encrypted(_), _) => None,
-    }
 }
 
 impl ReadSide {
@@ -131,17 +123,6 @@ impl WriteSide {
         match self {
             Self::Plain(socket) => socket.write_vectored(slices).await,
             Self::Encrypted { stream, .. } => stream.write_vectored(slices).await,
-        }
-    }
-
-    /// Sends all bytes.
-    pub(crate) async fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        match self {
-            Self::Plain(socket) => socket.write_all(bytes).await,
-            Self::Encrypted { stream, .. } => {
-                stream.write_all(bytes).await?;
-                stream.flush().await
-            }
         }
     }
 

@@ -5,10 +5,9 @@ use std::io::{self, IoSlice};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 
-use crate::send_queue::{OutFrame, SendQueue};
+use crate::send_queue::{OutFrame, ReplySlot, SendQueue};
 use crate::transport::WriteSide;
 use crate::{Bulk, PayloadSource};
 
@@ -61,7 +60,7 @@ struct WriteBatch {
     chunks: VecDeque<Bytes>,
     small: BytesMut,
     /// Slots of the requests that these replies answer. Released after the batch was written.
-    slots: Vec<OwnedSemaphorePermit>,
+    slots: Vec<ReplySlot>,
 }
 
 impl WriteBatch {

@@ -14,6 +14,8 @@ tokio::task_local! {
 #[derive(Clone, Debug, Default)]
 pub struct TraceContext {
     id: Option<TraceId>,
+    /// The user of another process that caused the request, for the audit log.
+    uid: Option<u32>,
     /// Kind of the request, for the log.
     request: Cell<&'static str>,
     /// Whether the request waits on purpose, so that it is never slow.
@@ -39,6 +41,13 @@ impl TraceContext {
             ..Self::new(id)
         };
         (context, recorder)
+    }
+
+    /// Names the user who caused the request.
+    #[must_use]
+    pub const fn for_user(mut self, uid: u32) -> Self {
+        self.uid = Some(uid);
+        self
     }
 
     /// Returns the context of the current task.
@@ -74,6 +83,11 @@ impl TraceContext {
 /// Returns the id of the current request.
 pub fn current_id() -> Option<TraceId> {
     CURRENT.try_with(TraceContext::id).ok().flatten()
+}
+
+/// Returns the user that [`TraceContext::for_user`] named for the current request.
+pub fn current_uid() -> Option<u32> {
+    CURRENT.try_with(|context| context.uid).ok().flatten()
 }
 
 /// Tells the kind of the current request, for the log.

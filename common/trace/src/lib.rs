@@ -27,7 +27,7 @@ mod log_budget;
 mod recorder;
 mod request_log;
 
-pub use context::{TraceContext, current_id, expect_waiting, inherit, name_request};
+pub use context::{TraceContext, current_id, current_uid, expect_waiting, inherit, name_request};
 pub use id_source::{id_of_file, new_id};
 pub use recorder::{OpenStep, StepRecorder, fallible_step, note_event, step};
 pub use request_log::{SLOW_MS, log_request, set_slow_threshold};

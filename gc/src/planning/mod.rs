@@ -20,6 +20,6 @@ pub use progress::{ProgressHistory, WorkSample};
 pub use reported::{RecentAttempts, ReportedExtent};
 pub use schedule::{PassFacts, PassSchedule};
 pub use sharing::{RepairShare, is_shard_of};
-pub use snapshots::{CollectSteps, DueSnapshot, SnapshotPlan, own_snapshot_policy};
+pub use snapshots::{CollectSteps, DueSnapshot, SnapshotPlan};
 pub use spreading::crowded_block;
 pub use visit::{ShardMemory, VisitScope};

@@ -2,15 +2,16 @@
 //!
 //! A snapshot is due when it was removed more than `keep_ms` ago, or when `keep_versions` newer
 //! versions of its name exist. A rename leaves a snapshot entry that owns no file and does not
-//! count as a version. Neither do delete markers and discarded versions. A discarded version is
-//! due after a day at the latest. Collections that another collector began are always finished.
+//! count as a version. Neither do delete markers and discarded versions. In a versioned bucket,
+//! only discarded versions become due. No snapshot is due within the period of a retention lock.
+//! Purges, and collections that another collector began, are always finished.
 //!
 //! **Invariant:** ages are in steady time, so no jump of a clock makes a snapshot due.
 //! **Invariant:** snapshots arrive in order of (hash, name, creation). Only those of one name are
 //! in memory.
 
-use eggs_proto::shard::{DirectoryInfo, Snapshot, SnapshotKind};
-use eggs_proto::{InodeId, Policy, SnapshotPolicy, Time};
+use eggs_proto::shard::{Snapshot, SnapshotKind};
+use eggs_proto::{InodeId, SnapshotPolicy, Time};
 
 /// Most versions of one name that are compared with each other. Further ones form a group of their
 /// own.
@@ -41,24 +42,12 @@ pub struct DueSnapshot {
 pub struct SnapshotPlan {
     dir: InodeId,
     policy: SnapshotPolicy,
+    locked_ms: Option<u64>,
     now: Time,
     /// Snapshots of the current name, oldest first.
     versions: Vec<Snapshot>,
     due: Vec<DueSnapshot>,
     next_due: Option<Time>,
-}
-
-/// The directory's own snapshot policy.
-pub fn own_snapshot_policy(info: &DirectoryInfo) -> Option<SnapshotPolicy> {
-    info.policies.iter().find_map(|policy| match policy {
-        Policy::Snapshot(policy) => Some(*policy),
-        Policy::Extent(_)
-        | Policy::Class(_)
-        | Policy::Stripe(_)
-        | Policy::Inline(_)
-        | Policy::Edit(_)
-        | Policy::Age(_) => None,
-    })
 }
 
 impl SnapshotPlan {
@@ -68,6 +57,7 @@ impl SnapshotPlan {
         Self {
             dir,
             policy,
+            locked_ms: None,
             now,
             versions: Vec::new(),
             due: Vec::new(),
@@ -101,27 +91,38 @@ impl SnapshotPlan {
         self.next_due
     }
 
-    /// When a snapshot is due by its age; `None` for never.
-    fn kept_until(&self, snapshot: &Snapshot) -> Option<Time> {
-        let keep_ms_max = match snapshot.kind {
-            SnapshotKind::Discarded => Some(SnapshotPolicy::KEEP_MS_DEFAULT),
-            SnapshotKind::Version | SnapshotKind::Marker | SnapshotKind::NullMarker => None,
+    /// Keeps each snapshot for at least this time, under any policy.
+    #[must_use]
+    pub const fn locked_for(mut self, locked_ms: Option<u64>) -> Self {
+        self.locked_ms = locked_ms;
+        self
+    }
+
+    /// When a snapshot with so many newer versions is due; `None` for never.
+    fn kept_until(&self, snapshot: &Snapshot, newer: u32) -> Option<Time> {
+        if self.policy.versioned && snapshot.kind != SnapshotKind::Discarded {
+            return None;
+        }
+        let after = |ms| snapshot.removed_steady.plus_ms(ms);
+        let crowded = self.policy.keep_versions.is_some_and(|keep| newer >= keep);
+        let by_policy = if crowded {
+            Time(0)
+        } else {
+            after(self.policy.keep_ms?)
         };
-        let keep_ms = self.policy.keep_ms.into_iter().chain(keep_ms_max).min()?;
-        Some(snapshot.removed_steady.plus_ms(keep_ms))
+        Some(by_policy.max(self.locked_ms.map_or(Time(0), after)))
     }
 
     fn close_name(&mut self) {
         let mut newer = 0u32;
         let first = self.due.len();
         for snapshot in std::mem::take(&mut self.versions).into_iter().rev() {
-            let crowded = self.policy.keep_versions.is_some_and(|keep| newer >= keep);
+            let until = self.kept_until(&snapshot, newer);
             if snapshot.owned && snapshot.kind == SnapshotKind::Version {
                 newer = newer.saturating_add(1);
             }
-            let until = self.kept_until(&snapshot);
             let expired = until.is_some_and(|until| self.now >= until);
-            if crowded || expired || snapshot.collecting {
+            if expired || snapshot.collecting {
                 let steps = steps(self.dir, &snapshot);
                 self.due.push(DueSnapshot { snapshot, steps });
             } else {
@@ -195,6 +196,7 @@ mod tests {
         SnapshotPolicy {
             keep_ms,
             keep_versions,
+            versioned: false,
         }
     }
 
@@ -229,6 +231,18 @@ mod tests {
     }
 
     #[test]
+    fn a_lock_outlasts_both_bounds() {
+        for policy in [policy(Some(0), None), policy(None, Some(0))] {
+            let mut plan = SnapshotPlan::new(DIR, policy, NOW).locked_for(Some(1000));
+            plan.push(snapshot("a", 1, 9_000));
+            plan.push(snapshot("a", 2, 9_001));
+            plan.end();
+            assert_eq!(plan.take_due().len(), 1);
+            assert_eq!(plan.next_due(), Some(Time(10_001)));
+        }
+    }
+
+    #[test]
     fn either_bound_lets_go() {
         let snapshots = [
             snapshot("a", 1, 100),
@@ -255,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn discarded_versions_expire_and_neither_they_nor_markers_are_counted() {
+    fn discarded_versions_follow_the_policy_and_neither_they_nor_markers_are_counted() {
         let discarded = Snapshot {
             kind: SnapshotKind::Discarded,
             ..snapshot("a", 2, 9_000)
@@ -266,10 +280,14 @@ mod tests {
             ..snapshot("a", 9_000, 9_000)
         };
         let snapshots = [snapshot("a", 1, 2), discarded, marker];
-        let next = Time(9_000 + SnapshotPolicy::KEEP_MS_DEFAULT);
+        let bucket = SnapshotPolicy {
+            versioned: true,
+            ..policy(Some(1000), None)
+        };
+        assert_eq!(due(bucket, &snapshots), [2]);
         for keep_versions in [None, Some(1)] {
             let planned = plan(policy(None, keep_versions), &snapshots);
-            assert_eq!(planned, (vec![], Some(next)));
+            assert_eq!(planned, (vec![], None));
         }
         assert_eq!(due(policy(Some(1000), None), &snapshots), [1, 2, 9_000]);
     }

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Parser;
-use eggs_proto::PLACES;
+use eggs_proto::{NodeId, PLACES, ProcessRole};
 use eggs_raft::{Limits, Timing};
-use eggs_rpc::{Credentials, Encryption, PeerRole};
+use eggs_rpc::Credentials;
 
 use crate::{InitialMembership, RunningServer, ServerConfig};
 
@@ -50,14 +50,9 @@ pub struct ServerArgs {
     /// Addresses of the registry, by number
     #[arg(long, value_delimiter = ',', required = true)]
     pub registry: Vec<SocketAddr>,
-    /// File with the cluster secret
+    /// File with the credential of this process, which replaces it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
-    /// Connections to encrypt: `off`, `network` (those from other hosts, if the client can),
-    /// `required` (all; the kernel client is refused) or `metadata` (all but those to
-    /// block servers)
-    #[arg(long, value_name = "WHICH", env = "EGGS_ENCRYPTION", default_value_t)]
-    pub encryption: Encryption,
     /// Address for /metrics and /health
     #[arg(long)]
     pub http: Option<SocketAddr>,
@@ -85,7 +80,7 @@ pub struct ServerArgs {
 
 impl ServerArgs {
     /// Checks the arguments and reads the secret.
-    pub fn into_config(self) -> anyhow::Result<ServerConfig> {
+    pub fn into_config(self, role: ProcessRole) -> anyhow::Result<ServerConfig> {
         let count = self.peers.len();
         let peers: BTreeMap<_, _> = self.peers.into_iter().collect();
         if peers.len() != count {
@@ -114,9 +109,7 @@ impl ServerArgs {
                 .rebuild_empty_after
                 .map(|seconds| Duration::from_secs(seconds.into())),
             registry: self.registry,
-            credentials: Credentials::from_file(&self.secret_file, PeerRole::Server)?
-                .encrypting(self.encryption),
-            encryption: self.encryption,
+            credentials: Credentials::of_process(&self.secret_file, NodeId::new(role, self.id))?,
             http: self.http,
             block_cache_bytes: self.cache_mb << 20,
             check_ms: self.check_seconds * 1000,
@@ -173,32 +166,40 @@ fn parse_peer(text: &str) -> Result<(u32, SocketAddr), String> {
 /// Runs `eggsshard`. The function is not generic, so the Raft code is compiled only once, into this
 /// library.
 pub fn main_shard() -> ExitCode {
-    main("eggsshard", crate::start_shard)
+    main("eggsshard", ProcessRole::Shard, crate::start_shard)
 }
 
 /// Runs `eggscdc`.
 pub fn main_cdc() -> ExitCode {
-    main("eggscdc", crate::start_cdc)
+    main("eggscdc", ProcessRole::Cdc, crate::start_cdc)
 }
 
 /// Runs a server until it ends. If it cannot start, prints one sentence to standard error.
-fn main<F>(program: &'static str, start: impl FnOnce(ServerConfig) -> F) -> ExitCode
+fn main<F>(
+    program: &'static str,
+    role: ProcessRole,
+    start: impl FnOnce(ServerConfig) -> F,
+) -> ExitCode
 where
     F: Future<Output = anyhow::Result<RunningServer>>,
 {
     let args: ServerArgs = eggs_obs::parse_options(program);
     eggs_obs::init(program, args.log_format);
     eggs_trace::set_slow_threshold(Duration::from_millis(args.slow_ms));
-    eggs_obs::exit_code(program, run(args, start))
+    eggs_obs::exit_code(program, run(args, role, start))
 }
 
-fn run<F>(args: ServerArgs, start: impl FnOnce(ServerConfig) -> F) -> anyhow::Result<()>
+fn run<F>(
+    args: ServerArgs,
+    role: ProcessRole,
+    start: impl FnOnce(ServerConfig) -> F,
+) -> anyhow::Result<()>
 where
     F: Future<Output = anyhow::Result<RunningServer>>,
 {
     eggs_obs::raise_file_limit().context("raise the limit of open files")?;
     let runtime = runtime(args.threads)?;
-    let config = args.into_config()?;
+    let config = args.into_config(role)?;
     let result = runtime.block_on(async {
         let signal = eggs_obs::shutdown_signal().context("listen for signals")?;
         let running = tokio::select! {
@@ -289,7 +290,10 @@ mod tests {
             ),
             ("--peers=1=127.0.0.1:7000", "read secret file /nonexistent"),
         ] {
-            let error = parse(&[peers]).unwrap().into_config().unwrap_err();
+            let error = parse(&[peers])
+                .unwrap()
+                .into_config(ProcessRole::Shard)
+                .unwrap_err();
             assert!(error.to_string().contains(sentence), "{error}");
         }
     }

@@ -5,6 +5,7 @@
 
 use eggs_cluster::access::{AccessWatch, AuditLog};
 use eggs_proto::cdc::{CdcOperation, EntryName};
+use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
     CommitContent, ContentChange, DraftFate, DraftTerms, PublishTarget, ShardChange as C,
 };
@@ -84,6 +85,7 @@ impl AuditedChange {
             C::Undelete(file) => named("undelete", file.dir, &[&file.name]),
             C::MarkDeleted(marker) => named("markdeleted", marker.dir, &[&marker.name]),
             C::DiscardVersion(version) => named("discard", version.dir, &[&version.name]),
+            C::BeginCollect(version) => named("purge", version.dir, &[&version.key.name]),
             C::SetAttributes(change) => of_inode("setattr", change.inode),
             C::SetXattr(change) => of_inode("setxattr", change.inode),
             C::RemoveXattr(change) => of_inode("removexattr", change.inode),
@@ -103,7 +105,6 @@ impl AuditedChange {
             | C::Scrap(_)
             | C::DestroyTransient(_)
             | C::CollectSnapshot(_)
-            | C::BeginCollect(_)
             | C::ScrapForeign(_)
             | C::RemoveDirectory(_)
             | C::GarbageErased(_)
@@ -178,7 +179,7 @@ impl AuditedChange {
             .collect();
         let mut is_audited = dirs.is_empty();
         for dir in &dirs {
-            is_audited = is_audited || access.is_audited(*dir).await;
+            is_audited = is_audited || access.is_audited(*dir, AuditScope::Changes).await;
         }
         if !is_audited {
             return answer.await;
@@ -203,7 +204,7 @@ impl AuditedChange {
 }
 
 /// A name as text. Different names stay different, and none can disturb a terminal.
-fn shown(name: &Name) -> String {
+pub(crate) fn shown(name: &Name) -> String {
     let chunks = name.as_bytes().utf8_chunks();
     chunks.fold(String::new(), |text, chunk| {
         let (valid, invalid) = (chunk.valid().escape_debug(), chunk.invalid().escape_ascii());

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use eggs_raft::Timing;
-use eggs_rpc::{Credentials, Encryption};
+use eggs_rpc::Credentials;
 
 /// The membership of a server with a new directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,8 +37,6 @@ pub struct ServerConfig {
     pub registry: Vec<SocketAddr>,
     /// The credentials of a server.
     pub credentials: Credentials,
-    /// The connections to encrypt.
-    pub encryption: Encryption,
     /// The address for metrics and health, if any.
     pub http: Option<SocketAddr>,
     /// The RocksDB block cache, in bytes.

@@ -111,6 +111,7 @@ impl ProcessParts {
         } else {
             ClusterClient::new(rpc, registry)
         };
+        cluster.keep_credentials();
         Ok(Self {
             host: ReplicaHost {
                 directory,
@@ -144,8 +145,7 @@ impl ProcessParts {
         let router = program.router.clone();
         let server = Server::bind(self.config.listen, credentials, limits, router)
             .context("choose another address with --listen, or stop what uses this one")?
-            .metered(self.meter.clone())
-            .encrypting(self.config.encryption);
+            .metered(self.meter.clone());
         let http = match self.config.http {
             Some(address) => Some(
                 http::HttpServer::bind(address)
@@ -239,7 +239,7 @@ impl ProcessParts {
                 }
             }
             Err(error) => {
-                self.health.set_dead(error.to_string());
+                self.health.set_dead();
                 self.host.give_up_rotten_store(&error.to_string());
                 tracing::error!(%error, node = %node.id(), "fault");
             }

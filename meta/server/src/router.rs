@@ -6,7 +6,6 @@ use std::sync::{Arc, OnceLock};
 use eggs_cluster::ClusterClient;
 use eggs_cluster::access::AuditLog;
 use eggs_host::RecoveryAgent;
-use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
@@ -69,7 +68,7 @@ impl<S: MessageService> RequestRouter<S> {
             return self.service.serve(node, peer, request).await;
         }
         match request.kind {
-            MessageKind::Raft | MessageKind::Meta if peer.role != PeerRole::Server => {
+            kind if !peer.holder().may_send(kind, node.id().role()) => {
                 let error = CallError::Forbidden;
                 self.service.audit().denied(peer, "Meta", &error);
                 peer.complain(&error);
@@ -93,6 +92,7 @@ impl<S: MessageService> RequestRouter<S> {
             | MessageKind::Shard
             | MessageKind::Cdc
             | MessageKind::Block
+            | MessageKind::Authority
             | MessageKind::Registry => refuse(CallError::NotHosted),
             MessageKind::Unknown => refuse(Refusal::Unsupported.into()),
         }

@@ -7,7 +7,7 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{HeldInode, InodeHolder};
-use eggs_proto::{Cookie, InodeId, Ownership, ShardId};
+use eggs_proto::{Cookie, InodeId, Name, Ownership, ShardId};
 
 use crate::records::{FileLifecycle, FileRecord, InodeRecord};
 use crate::state::StateReader;
@@ -38,6 +38,20 @@ pub fn inode_holder(
         mode: attributes.mode,
     });
     Ok(HeldInode { holder, ownership })
+}
+
+/// A current name of a file in the directory that [`inode_holder`] returns, if the shard knows one.
+pub fn file_name(
+    shard: ShardId,
+    store: &dyn StoreRead,
+    inode: InodeId,
+) -> Result<Option<Name>, Fault> {
+    let read = StateReader::new(shard, store);
+    let Some(InodeRecord::File(file)) = read.inode(inode)? else {
+        return Ok(None);
+    };
+    file.cache_owner
+        .map_or(Ok(None), |owner| read.owning_name(owner, inode))
 }
 
 fn holder(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {

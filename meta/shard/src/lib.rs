@@ -39,6 +39,7 @@ mod records;
 pub mod relink;
 mod restore;
 mod result;
+mod retention;
 mod state;
 pub mod trees;
 
@@ -48,7 +49,7 @@ pub use command::{
 };
 pub use drafts::{DraftSubject, draft_owners, draft_terms};
 pub use finish::finish;
-pub use holder::inode_holder;
+pub use holder::{file_name, inode_holder};
 pub use keys::TABLES;
 pub use machine::ShardMachine;
 pub use operation::growth;
@@ -56,6 +57,7 @@ pub use placement::share::{DiskWatch, Share, Shares};
 pub use prepare::{PrepareContext, prepare};
 pub use query::{QueryContext, needs_time, query};
 pub use quota::quota_charge;
+pub use retention::lock_demand;
 
 #[cfg(test)]
 mod fuzz;

@@ -19,7 +19,7 @@ use crate::state::{StateReader, bytes_of};
 /// Returns what a client's change adds to a directory; `None` if it adds nothing.
 ///
 /// A file that replaces another one only adds the difference. So replacing works in a full
-/// directory if the new file is not larger.
+/// directory if the new file is not larger, unless the quota counts old versions.
 pub fn quota_charge(
     shard: ShardId,
     store: &dyn StoreRead,
@@ -53,10 +53,7 @@ pub fn quota_charge(
                 }
             }
         }
-        C::Commit(commit) => match read.committed(commit)? {
-            Some(change) => change,
-            None => return Ok(None),
-        },
+        C::Commit(commit) => return read.committed(commit),
         C::SaveDraft(save) => {
             let bytes = read.completed_bytes(save.content.file, &save.content.last)?;
             read.drafted(&save.terms, bytes)?
@@ -135,19 +132,29 @@ pub fn quota_charge(
         | C::SettleAbandoned(_)
         | C::SettleReferences(_) => return Ok(None),
     };
-    let charge = QuotaCharge {
-        bytes: bytes.saturating_sub(replaced.unwrap_or(0)),
-        files: u64::from(replaced.is_none()),
-    };
+    let mut charge = charge_of(bytes, replaced);
+    if matches!(change, C::Undelete(_) | C::DiscardVersion(_)) {
+        charge.old_bytes = 0; // the restored file has counted as an old version
+    }
     Ok((!charge.is_empty()).then_some((dir, charge)))
+}
+
+/// The charge of a new file. The one that it replaces becomes an old version.
+fn charge_of(bytes: u128, replaced: Option<u128>) -> QuotaCharge {
+    let old_bytes = bytes.min(replaced.unwrap_or(0));
+    QuotaCharge {
+        bytes: bytes - old_bytes,
+        files: u64::from(replaced.is_none()),
+        old_bytes,
+    }
 }
 
 /// A directory, the bytes of a file in it, and those of the file that it replaces.
 type SizeChange = (InodeId, u128, Option<u128>);
 
 impl StateReader<'_> {
-    /// What a commit changes; `None` if no directory of this shard counts the file.
-    fn committed(self, commit: &CommitContent) -> Result<Option<SizeChange>, Fault> {
+    /// What a commit adds; `None` if the shard knows no directory that counts the file.
+    fn committed(self, commit: &CommitContent) -> Result<Option<(InodeId, QuotaCharge)>, Fault> {
         let Some(InodeRecord::File(file)) = self.inode(commit.file)? else {
             return Ok(None);
         };
@@ -161,12 +168,28 @@ impl StateReader<'_> {
                 self.completed_bytes(content.file, &content.last)?
             }
         };
-        match file.draft() {
-            Some(terms) => self.drafted(terms, after).map(Some),
-            None => Ok(file
-                .charged_directory()
-                .map(|dir| (dir, after, Some(before)))),
-        }
+        let added = match commit.change {
+            ContentChange::Append(_) | ContentChange::Extend { .. } => after.saturating_sub(before),
+            ContentChange::Replace { .. } => after,
+        };
+        let (dir, charge) = if let Some(terms) = file.draft() {
+            let (dir, bytes, replaced) = self.drafted(terms, after)?;
+            (Some(dir), charge_of(bytes, replaced))
+        } else {
+            // A file without a name grows as an old version.
+            let named = file.charged_directory();
+            let bytes = named.map_or(0, |_| after.saturating_sub(before));
+            let dir = named.or_else(|| file.directories().next());
+            (
+                dir,
+                QuotaCharge {
+                    bytes,
+                    files: 0,
+                    old_bytes: added - bytes,
+                },
+            )
+        };
+        Ok(dir.filter(|_| !charge.is_empty()).map(|dir| (dir, charge)))
     }
 
     /// What a discard changes; `None` if it restores no version.
@@ -288,7 +311,12 @@ mod tests {
         );
         bench.change(create("a", Replace::Files, 10)).unwrap();
         let again = |bytes| charge(&bench, &create("a", Replace::Files, bytes));
-        assert_eq!([again(0), again(10), again(11)], [None, None, Some((1, 0))]);
+        assert_eq!(
+            [again(0), again(10), again(11)],
+            [None, Some((0, 0)), Some((1, 0))]
+        );
+        let larger = quota_charge(ROOT.shard(), &bench.store, &create("a", Replace::Files, 11));
+        assert_eq!(larger.unwrap().unwrap().1.old_bytes, 10);
         let refused_anyway = create("a", Replace::Never, 1);
         assert_eq!(charge(&bench, &refused_anyway), Some((1, 1)));
     }

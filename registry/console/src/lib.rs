@@ -4,7 +4,7 @@
 //! The console is a client of the cluster. It has no state but running jobs, so every registry
 //! process can serve it. JSON under `/api/v1/console/`, used by the page in `registry/server/web`.
 //!
-//! **Invariant:** without a valid session, no request reaches the cluster.
+//! **Invariant:** without a valid session, a request can only ask the registry about a token.
 //!
 //! **Invariant:** a page of another site cannot change anything: see [`session`].
 
@@ -27,16 +27,17 @@ use std::time::Duration;
 use axum::Router;
 use axum::extract::DefaultBodyLimit;
 use axum::http::HeaderMap;
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use eggs_client::{Client, ClientConfig};
 use eggs_proto::Time;
-use eggs_proto::hello::Secret;
+use eggs_proto::sign_in::{DashboardGrant, TokenHash};
 use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
 
 use answer::ApiError;
 use jobs::JobList;
-use session::{DashboardSession, UsedCodes};
+use session::DashboardSession;
 
 /// All paths of the console begin with this.
 pub const PREFIX: &str = "/api/v1/console/";
@@ -48,30 +49,34 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Largest body of a request, in bytes.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
+/// Returns what a token grants now, from the state that the local replica has applied.
+pub type GrantLookup = Box<dyn Fn(TokenHash) -> Option<DashboardGrant> + Send + Sync>;
+
 /// Serves signed-in people.
 pub struct Console {
-    secret: Secret,
+    applied_grant: GrantLookup,
     config: ClientConfig,
     /// Connects with the first request.
     client: OnceCell<Client>,
     requests: Semaphore,
-    used_codes: UsedCodes,
+    /// Visitors wait in a queue of their own, so they delay no request of a session.
+    sign_ins: Semaphore,
     jobs: JobList,
 }
 
 impl Console {
     /// Returns a console. It connects to the cluster with the first request of a person.
-    pub fn new(secret: Secret, mut config: ClientConfig) -> Arc<Self> {
+    pub fn new(applied_grant: GrantLookup, mut config: ClientConfig) -> Arc<Self> {
         config.timeout = TIMEOUT;
         // The console reads and writes no content.
         config.writers_memory_bytes = 0;
         config.readers_memory_bytes = 0;
         Arc::new(Self {
-            secret,
+            applied_grant,
             config,
             client: OnceCell::new(),
             requests: Semaphore::new(REQUESTS_MAX),
-            used_codes: UsedCodes::default(),
+            sign_ins: Semaphore::new(REQUESTS_MAX),
             jobs: JobList::default(),
         })
     }
@@ -101,10 +106,16 @@ impl Console {
         Router::new().nest(PREFIX.trim_end_matches('/'), api)
     }
 
+    /// Makes routes need a session or a token for metrics. The check needs no leader and ignores
+    /// the origin, so the routes must not change state.
+    pub fn guard_status(self: Arc<Self>, routes: Router) -> Router {
+        routes.route_layer(from_fn_with_state(self, session::require_reader))
+    }
+
     /// Answers with `read` if the request has the session of an operator, and refuses it if not.
     /// It does not check the origin, so `read` must not change state.
     pub fn for_operators(&self, headers: &HeaderMap, read: impl FnOnce() -> Response) -> Response {
-        let session = DashboardSession::verify(headers, self);
+        let session = DashboardSession::find(headers, self);
         match session.and_then(|session| session.operators_only()) {
             Ok(()) => read(),
             Err(refused) => refused.into_response(),
@@ -113,7 +124,14 @@ impl Console {
 
     /// Returns a client of the cluster, and a share of the request limit.
     async fn client(&self) -> Result<(&Client, SemaphorePermit<'_>), ApiError> {
-        let permit = self.requests.acquire().await;
+        self.client_within(&self.requests).await
+    }
+
+    async fn client_within<'a>(
+        &self,
+        limit: &'a Semaphore,
+    ) -> Result<(&Client, SemaphorePermit<'a>), ApiError> {
+        let permit = limit.acquire().await;
         let permit = permit.map_err(|_| ApiError::busy())?;
         let connect = || Client::connect(self.config.clone());
         let client = self.client.get_or_try_init(connect).await?;

@@ -49,10 +49,18 @@ pub(crate) async fn show(
 
 /// `POST policies`: sets or clears one policy. Returns the effective ones.
 pub(crate) async fn change(
-    _session: DashboardSession,
+    session: DashboardSession,
     State(console): State<Arc<Console>>,
     Json(request): Json<PolicyRequest>,
 ) -> Result<Json<Vec<EffectivePolicy>>, ApiError> {
+    let kind = match &request.change {
+        PolicyChange::Set(policy) => policy.kind(),
+        PolicyChange::Clear(kind) => *kind,
+    };
+    // Shards take the console for an operator, and would let it shorten the retention.
+    if kind == PolicyKind::Snapshot {
+        session.operators_only()?;
+    }
     {
         let (client, _permit) = console.client().await?;
         let path = paths::decode(&request.path)?;

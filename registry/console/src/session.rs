@@ -2,60 +2,66 @@
 //!
 //! The cookie is `SameSite=Strict`, so a browser sends it only with requests of the dashboard's own
 //! pages. Changes also need the content type `application/json`, which a form cannot send.
+//!
+//! Status pages trust the local replica, so they work without a leader. Requests that reach the
+//! cluster also ask the leader, because a replica that is cut off has not heard of a sign-out.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Json;
-use axum::extract::{FromRequestParts, State};
+use axum::extract::{FromRequestParts, Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use eggs_proto::Time;
-use eggs_proto::sign_in::{DashboardRole, DashboardToken, SESSION_MS, TokenKind};
-use parking_lot::Mutex;
+use eggs_client::Client;
+use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::sign_in::{
+    CodeExchange, DashboardGrant, DashboardRequest, DashboardRole, SESSION_MS, TokenHash,
+    TokenKind, token_text,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::answer::ApiError;
-use crate::{Console, now};
+use crate::{Console, TIMEOUT};
 
 const COOKIE: &str = "eggs-session";
-/// Most codes that are remembered as used. Beyond them, sign-in waits for some to expire.
-const USED_MAX: usize = 1024;
-
-/// Codes that started a session, until they expire.
-#[derive(Default)]
-pub(crate) struct UsedCodes(Mutex<BTreeMap<u64, Time>>);
-
-impl UsedCodes {
-    /// Notes the use of a code. Returns false if it was used before, or if too many were.
-    fn note(&self, code: &DashboardToken, now: Time) -> bool {
-        let mut used = self.0.lock();
-        used.retain(|_, expires| *expires > now);
-        used.len() < USED_MAX && used.insert(code.nonce, code.expires).is_none()
-    }
-}
+/// Pause between two looks at the local replica, while it catches up with the leader.
+const APPLY_PAUSE: Duration = Duration::from_millis(20);
 
 /// A request with a valid session.
 pub(crate) struct DashboardSession {
-    pub(crate) token: DashboardToken,
+    token: TokenHash,
+    role: DashboardRole,
+    grant: DashboardGrant,
 }
 
 impl DashboardSession {
-    /// Verifies the cookie of a request.
-    pub(crate) fn verify(headers: &HeaderMap, console: &Console) -> Result<Self, ApiError> {
-        let token = cookie(headers)
-            .and_then(|text| {
-                DashboardToken::verify(TokenKind::Session, text, &console.secret, now()).ok()
-            })
-            .ok_or_else(|| ApiError::new(StatusCode::UNAUTHORIZED, "sign in first"))?;
-        Ok(Self { token })
+    /// Finds the session of a request in the local replica.
+    pub(crate) fn find(headers: &HeaderMap, console: &Console) -> Result<Self, ApiError> {
+        let token = cookie(headers).map(TokenHash::of);
+        let found = token.and_then(|token| Self::applied(token, console));
+        found.ok_or_else(not_signed_in)
+    }
+
+    fn applied(token: TokenHash, console: &Console) -> Option<Self> {
+        let grant = (console.applied_grant)(token)?;
+        match grant.kind {
+            TokenKind::Session(role) => Some(Self { token, role, grant }),
+            TokenKind::Code(_) | TokenKind::Metrics { .. } => None,
+        }
+    }
+
+    fn describe(&self) -> Json<Value> {
+        let expires = self.grant.expires().map(|time| time.0);
+        Json(json!({ "role": self.role.name(), "expires_ms": expires }))
     }
 
     /// Refuses people without the cluster secret.
     pub(crate) fn operators_only(&self) -> Result<(), ApiError> {
-        match self.token.role {
+        match self.role {
             DashboardRole::Operator => Ok(()),
             DashboardRole::User => Err(ApiError::new(
                 StatusCode::FORBIDDEN,
@@ -76,8 +82,60 @@ impl FromRequestParts<Arc<Console>> for DashboardSession {
         if parts.method != Method::GET {
             check_origin(&parts.headers)?;
         }
-        Self::verify(&parts.headers, console)
+        let session = Self::find(&parts.headers, console)?;
+        let (client, _permit) = console.client().await?;
+        verify_token(client, session.token)
+            .await?
+            .ok_or_else(not_signed_in)?;
+        Ok(session)
     }
+}
+
+fn not_signed_in() -> ApiError {
+    ApiError::new(StatusCode::UNAUTHORIZED, "sign in first")
+}
+
+/// Returns `None` if the leader does not know the token.
+async fn ask_leader<T: TryFrom<RegistryReply>>(
+    client: &Client,
+    request: DashboardRequest,
+) -> Result<Option<T>, ApiError> {
+    let id = client.next_request_id();
+    let request = RegistryRequest::Dashboard { id, request };
+    match client.registry(request).await {
+        Ok(reply) => Ok(Some(reply)),
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Asks the leader what a token is. It precedes each change, so a visitor cannot fill the Raft log.
+async fn verify_token(client: &Client, token: TokenHash) -> Result<Option<TokenKind>, ApiError> {
+    let grant = ask_leader::<DashboardGrant>(client, DashboardRequest::Verify(token)).await?;
+    Ok(grant.map(|grant| grant.kind))
+}
+
+/// Refuses requests that have neither a session nor a token for metrics.
+pub(crate) async fn require_reader(
+    State(console): State<Arc<Console>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let has_token = bearer_token(request.headers())
+        .and_then(|token| (console.applied_grant)(TokenHash::of(token)))
+        .is_some_and(|grant| matches!(grant.kind, TokenKind::Metrics { .. }));
+    if has_token || DashboardSession::find(request.headers(), &console).is_ok() {
+        return next.run(request).await;
+    }
+    let message = "sign in first, or send a bearer token of `eggscli metrics-token issue`";
+    let refusal = ApiError::new(StatusCode::UNAUTHORIZED, message);
+    ([(header::WWW_AUTHENTICATE, "Bearer")], refusal).into_response()
+}
+
+fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+    let value = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
+    let (scheme, token) = value.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("Bearer").then(|| token.trim())
 }
 
 /// Refuses changes that a page of another site may have asked for.
@@ -105,19 +163,12 @@ fn cookie(headers: &HeaderMap) -> Option<&str> {
         .find_map(|pair| pair.trim().strip_prefix(COOKIE)?.strip_prefix('='))
 }
 
-fn describe(token: &DashboardToken) -> Value {
-    json!({
-        "role": match token.role {
-            DashboardRole::User => "user",
-            DashboardRole::Operator => "operator",
-        },
-        "expires_ms": token.expires.0,
-    })
-}
-
-/// `GET session`: who is signed in.
-pub(crate) async fn show(session: DashboardSession) -> Json<Value> {
-    Json(describe(&session.token))
+/// `GET session`: the role and the end of the session.
+pub(crate) async fn show(
+    State(console): State<Arc<Console>>,
+    headers: HeaderMap,
+) -> Result<Json<Value>, ApiError> {
+    Ok(DashboardSession::find(&headers, &console)?.describe())
 }
 
 /// The body of a sign-in.
@@ -133,39 +184,76 @@ pub(crate) async fn sign_in(
     Json(body): Json<SignIn>,
 ) -> Result<Response, ApiError> {
     check_origin(&headers)?;
-    let now = now();
-    let refused = |why: &str| {
-        tracing::warn!(why, "sign-in refused");
-        let message = format!("this code cannot be used: {why}");
-        ApiError::new(StatusCode::UNAUTHORIZED, message)
-    };
-    let code = DashboardToken::verify(TokenKind::Code, &body.code, &console.secret, now)
-        .map_err(|bad| refused(&bad.to_string()))?;
-    if !console.used_codes.note(&code, now) {
-        return Err(refused("it was used before"));
-    }
-    let mut nonce = [0; 8];
-    getrandom::fill(&mut nonce)
+    let mut random = [0; 16];
+    getrandom::fill(&mut random)
         .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    let token = DashboardToken::new(
-        code.role,
-        TokenKind::Session,
-        now,
-        u64::from_be_bytes(nonce),
-    );
-    let secret = match token.role {
-        DashboardRole::User => console.secret.derive_client(),
-        DashboardRole::Operator => console.secret.clone(),
+    let token = token_text(random);
+    let exchange = CodeExchange {
+        code: TokenHash::of(&body.code),
+        session: TokenHash::of(&token),
     };
-    tracing::info!(role = ?token.role, "somebody signed in to the dashboard");
-    let signed = token.sign(TokenKind::Session, &secret);
-    let cookie = set_cookie(&headers, &signed, SESSION_MS / 1000);
-    Ok(([(header::SET_COOKIE, cookie)], Json(describe(&token))).into_response())
+    if exchange_code(&console, exchange).await?.is_none() {
+        let message = "this code is wrong, used or expired; `eggscli sign-in` prints a new one";
+        return Err(ApiError::new(StatusCode::UNAUTHORIZED, message));
+    }
+    let session = wait_until_applied(&console, exchange.session).await?;
+    // The browser forgets its former session now, and could never sign out of it.
+    end_session(&console, &headers).await?;
+    let (role, holder) = (session.role.name(), &session.grant.holder);
+    tracing::info!(role, holder, "a person has signed in to the dashboard");
+    let cookie = set_cookie(&headers, &token, SESSION_MS / 1000);
+    Ok(([(header::SET_COOKIE, cookie)], session.describe()).into_response())
 }
 
-/// `DELETE session`: the browser forgets it.
-pub(crate) async fn sign_out(headers: HeaderMap) -> Result<Response, ApiError> {
+async fn exchange_code(
+    console: &Console,
+    exchange: CodeExchange,
+) -> Result<Option<DashboardGrant>, ApiError> {
+    let (client, _permit) = console.client_within(&console.sign_ins).await?;
+    let Some(TokenKind::Code(_)) = verify_token(client, exchange.code).await? else {
+        return Ok(None);
+    };
+    ask_leader(client, DashboardRequest::SignIn(exchange)).await
+}
+
+/// Waits until the local replica has a new session, because the browser uses it at once.
+async fn wait_until_applied(
+    console: &Console,
+    token: TokenHash,
+) -> Result<DashboardSession, ApiError> {
+    let applied = async {
+        loop {
+            match DashboardSession::applied(token, console) {
+                Some(session) => return session,
+                None => tokio::time::sleep(APPLY_PAUSE).await,
+            }
+        }
+    };
+    let message = "this registry process is behind; sign in at another one, with a new code";
+    let applied = tokio::time::timeout(TIMEOUT, applied).await;
+    applied.map_err(|_| ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message))
+}
+
+/// Ends the session of a request, if it has one.
+async fn end_session(console: &Console, headers: &HeaderMap) -> Result<(), ApiError> {
+    let Some(token) = cookie(headers).map(TokenHash::of) else {
+        return Ok(());
+    };
+    let (client, _permit) = console.client_within(&console.sign_ins).await?;
+    if let Some(TokenKind::Session(_)) = verify_token(client, token).await? {
+        ask_leader::<()>(client, DashboardRequest::SignOut(token)).await?;
+    }
+    Ok(())
+}
+
+/// `DELETE session`: ends it in the whole cluster. After a failure, the browser keeps its cookie
+/// for another attempt.
+pub(crate) async fn sign_out(
+    State(console): State<Arc<Console>>,
+    headers: HeaderMap,
+) -> Result<Response, ApiError> {
     check_origin(&headers)?;
+    end_session(&console, &headers).await?;
     let cookie = set_cookie(&headers, "", 0);
     Ok((StatusCode::NO_CONTENT, [(header::SET_COOKIE, cookie)]).into_response())
 }
@@ -175,9 +263,7 @@ fn set_cookie(request: &HeaderMap, value: &str, seconds: u64) -> String {
     let origin = request.get(header::ORIGIN);
     let has_tls = origin.is_some_and(|origin| origin.as_bytes().starts_with(b"https:"));
     let secure = if has_tls { "; Secure" } else { "" };
-    format!(
-        "{COOKIE}={value}; Path=/api/v1/console; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}"
-    )
+    format!("{COOKIE}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}")
 }
 
 #[cfg(test)]
@@ -215,20 +301,5 @@ mod tests {
         assert_eq!(found("a=b; eggs-session=x.y; c=d"), Some("x.y".into()));
         assert_eq!(found("eggs-session-old=x"), None);
         assert_eq!(cookie(&HeaderMap::new()), None);
-    }
-
-    #[test]
-    fn a_code_works_once() {
-        let used = UsedCodes::default();
-        let code =
-            |nonce| DashboardToken::new(DashboardRole::User, TokenKind::Code, Time(1000), nonce);
-        assert!(used.note(&code(1), Time(1000)));
-        assert!(!used.note(&code(1), Time(2000)));
-        for nonce in 2..=USED_MAX as u64 {
-            assert!(used.note(&code(nonce), Time(2000)));
-        }
-        assert!(!used.note(&code(0), Time(2000)), "the memory is bounded");
-        let later = code(1).expires;
-        assert!(used.note(&code(0), later), "expired codes are forgotten");
     }
 }

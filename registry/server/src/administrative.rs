@@ -1,9 +1,11 @@
 //! Requests of operators, for the audit log.
 
 use eggs_cluster::access::AuditLog;
+use eggs_proto::authority::CertificateChange;
 use eggs_proto::decode;
 use eggs_proto::registry::{RegistryRequest, Severity};
 use eggs_proto::settings::SettingChange;
+use eggs_proto::sign_in::DashboardRequest;
 use eggs_registry_state::{ClusterEvent, EventKind, RegistryOutcome};
 use eggs_rpc::{Peer, Reply};
 
@@ -38,10 +40,17 @@ impl AdministrativeAct {
             }
             RegistryRequest::RevokeIdentity { name, .. } => ("revoke identity", name.clone()),
             RegistryRequest::ChangeSetting { change, .. } => describe_setting(change)?,
+            RegistryRequest::ChangeCertificates {
+                change: CertificateChange::Revoke { name, .. },
+                ..
+            } => ("revoke credential", name.clone()),
             RegistryRequest::RenewIdentity { .. }
+            | RegistryRequest::Certificates
+            | RegistryRequest::ChangeCertificates { .. }
             | RegistryRequest::Settings
             | RegistryRequest::LastKnown
             | RegistryRequest::LostProcesses
+            | RegistryRequest::Dashboard { .. }
             | RegistryRequest::Work
             | RegistryRequest::Data
             | RegistryRequest::NoteData { .. }
@@ -74,6 +83,22 @@ impl AdministrativeAct {
             | RegistryRequest::Program { .. }
             | RegistryRequest::Upgrade => return None,
         };
+        Some(Self { event, subject })
+    }
+
+    /// The same for requests about the dashboard. Sign-ins are no events, because a client could
+    /// displace all other events with them.
+    pub(crate) fn of_dashboard(request: &DashboardRequest) -> Option<Self> {
+        let (event, name) = match request {
+            DashboardRequest::IssueMetricsToken { name, .. } => ("issue metrics token", name),
+            DashboardRequest::RevokeMetricsToken(name) => ("revoke metrics token", name),
+            DashboardRequest::IssueCode(_)
+            | DashboardRequest::SignIn(_)
+            | DashboardRequest::SignOut(_)
+            | DashboardRequest::Verify(_)
+            | DashboardRequest::MetricsTokens => return None,
+        };
+        let subject = name.clone();
         Some(Self { event, subject })
     }
 
@@ -122,8 +147,12 @@ fn describe_setting(change: &SettingChange) -> Option<(&'static str, String)> {
         },
         SettingChange::Convert { path, .. } => ("convert files", path.clone()),
         SettingChange::CancelConversion(scope) => ("cancel conversion", scope.dir.to_string()),
+        SettingChange::LockRetention { dir, keep_ms } => {
+            ("lock retention", format!("{dir} for {} s", keep_ms / 1000))
+        }
+        SettingChange::UnlockRetention(dir) => ("unlock retention", dir.to_string()),
         SettingChange::NoteBackup => ("back up metadata", "complete".to_owned()),
-        SettingChange::Limit { .. } | SettingChange::Watch(_) | SettingChange::Unwatch(_) => {
+        SettingChange::Limit { .. } | SettingChange::Watch(..) | SettingChange::Unwatch(_) => {
             ("change setting", format!("{change:?}"))
         }
         SettingChange::Converted { .. } => return None,

@@ -8,8 +8,9 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use clap::Parser;
 use eggs_obs::LogFormat;
-use eggs_registry_server::{Beginning, Config};
-use eggs_rpc::{Credentials, Encryption, HttpsAcceptor, PeerRole};
+use eggs_proto::{NodeId, ProcessRole};
+use eggs_registry_server::{Beginning, Config, DashboardMode};
+use eggs_rpc::{Credentials, HttpsAcceptor};
 
 /// One replica of the EggsFS registry, with its dashboard.
 #[derive(Debug, Parser)]
@@ -24,22 +25,29 @@ pub struct Args {
     /// Where to serve the wire protocol.
     #[arg(long, value_name = "ADDR")]
     listen: SocketAddr,
-    /// Where to serve the dashboard, JSON, metrics and health.
+    /// Where to serve the dashboard, JSON, metrics and health, with HTTPS.
     #[arg(long, value_name = "ADDR")]
     http: SocketAddr,
-    /// Also serve the dashboard with TLS at this address. People can then sign in only there.
-    #[arg(long, value_name = "ADDR", env = "EGGS_HTTPS", requires_all = ["tls_certificate", "tls_key"])]
-    https: Option<SocketAddr>,
-    /// The chain of certificates for --https, as PEM. A new one is used within a minute.
+    /// Serve plain HTTP, and show status and metrics without a sign-in. --http must be a loopback
+    /// address.
+    #[arg(long, conflicts_with = "tls_certificate")]
+    open_dashboard: bool,
+    /// The chain of certificates for HTTPS, as PEM. A new one is used within a minute. Without it,
+    /// the process makes a self-signed one, dashboard.crt in --dir.
     #[arg(
         long,
         value_name = "FILE",
         env = "EGGS_TLS_CERTIFICATE",
-        requires = "https"
+        requires = "tls_key"
     )]
     tls_certificate: Option<PathBuf>,
     /// Its private key, as PEM.
-    #[arg(long, value_name = "FILE", env = "EGGS_TLS_KEY", requires = "https")]
+    #[arg(
+        long,
+        value_name = "FILE",
+        env = "EGGS_TLS_KEY",
+        requires = "tls_certificate"
+    )]
     tls_key: Option<PathBuf>,
     /// All registry processes, this one included: 0=ADDR,1=ADDR,…
     #[arg(long, value_name = "N=ADDR,…", value_delimiter = ',', value_parser = parse_peer)]
@@ -60,14 +68,9 @@ pub struct Args {
     /// content is always rebuilt.
     #[arg(long, value_name = "SECONDS")]
     rebuild_empty_after: Option<u32>,
-    /// File with the cluster secret, readable by its owner only.
+    /// File with the credential of this process, which replaces it at each renewal.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
-    /// Connections to encrypt: `off`, `network` (those from other hosts, if the client can),
-    /// `required` (all; the kernel client is refused) or `metadata` (all but those to
-    /// block servers).
-    #[arg(long, value_name = "WHICH", env = "EGGS_ENCRYPTION", default_value_t)]
-    encryption: Encryption,
     /// Name of the cluster, for people.
     #[arg(long, value_name = "NAME", default_value = "eggsfs")]
     cluster_name: String,
@@ -89,8 +92,11 @@ impl Args {
         if peers.len() != self.peers.len() {
             bail!("--peers names a process twice");
         }
-        let credentials = Credentials::from_file(&self.secret_file, PeerRole::Server)
-            .context("--secret-file cannot be used")?;
+        let credentials = Credentials::of_process(
+            &self.secret_file,
+            NodeId::new(ProcessRole::Registry, self.id),
+        )
+        .context("--secret-file cannot be used")?;
         let mut config = Config::new(self.id, self.dir, peers, credentials);
         config.listen = self.listen;
         config.beginning = match (self.join, self.found_anew) {
@@ -101,13 +107,17 @@ impl Args {
         config.rebuild_empty_after = self
             .rebuild_empty_after
             .map(|seconds| Duration::from_secs(seconds.into()));
-        config.encryption = self.encryption;
-        config.credentials = config.credentials.encrypting(self.encryption);
         config.http = self.http;
-        if let (Some(address), Some(chain), Some(key)) =
-            (self.https, self.tls_certificate, self.tls_key)
-        {
-            config.https = Some((address, HttpsAcceptor::load(&chain, &key)?.into()));
+        if let (Some(chain), Some(key)) = (self.tls_certificate, self.tls_key) {
+            config.dashboard = DashboardMode::Certified(HttpsAcceptor::load(&chain, &key)?.into());
+        }
+        if self.open_dashboard {
+            if !self.http.ip().is_loopback() {
+                bail!(
+                    "--open-dashboard needs a loopback address; leave it out, or give --http 127.0.0.1:PORT"
+                );
+            }
+            config.dashboard = DashboardMode::Open;
         }
         config.cluster_name = self.cluster_name;
         config.stale_ms = self.stale_ms.max(1);

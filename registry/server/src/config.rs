@@ -9,7 +9,7 @@ use std::time::Duration;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::Timing;
 use eggs_registry_state::{STALE_MS, SlowRules};
-use eggs_rpc::{Credentials, Encryption, HttpsAcceptor};
+use eggs_rpc::{Credentials, HttpsAcceptor};
 
 /// A single small group can afford short timeouts: a new leader takes about two seconds.
 const TIMING: Timing = Timing {
@@ -38,6 +38,17 @@ pub(crate) enum UnknownProcess {
     Accept,
 }
 
+/// How the dashboard is protected.
+#[derive(Clone, Debug)]
+pub enum DashboardMode {
+    /// HTTPS with a certificate that the process makes, and keeps in its directory.
+    SelfSigned,
+    /// HTTPS with the operator's certificate.
+    Certified(Arc<HttpsAcceptor>),
+    /// Plain HTTP. Status and metrics need no sign-in, but files and changes do.
+    Open,
+}
+
 /// Configuration of one replica.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -49,8 +60,8 @@ pub struct Config {
     pub listen: SocketAddr,
     /// Address for HTTP; port 0 chooses a free one.
     pub http: SocketAddr,
-    /// Address and certificate for HTTP with TLS.
-    pub https: Option<(SocketAddr, Arc<HttpsAcceptor>)>,
+    /// How that address is protected.
+    pub dashboard: DashboardMode,
     /// Addresses of all replicas, including this one.
     pub peers: BTreeMap<u32, SocketAddr>,
     /// How the process starts with a new directory.
@@ -60,8 +71,6 @@ pub struct Config {
     pub rebuild_empty_after: Option<Duration>,
     /// Credentials of a server.
     pub credentials: Credentials,
-    /// Connections to encrypt.
-    pub encryption: Encryption,
     /// Name of the cluster, for display.
     pub cluster_name: String,
     /// Silence after which a disk or process is stale, in milliseconds of observed time.
@@ -92,12 +101,11 @@ impl Config {
             dir: dir.into(),
             listen,
             http: SocketAddr::new(listen.ip(), 0),
-            https: None,
+            dashboard: DashboardMode::SelfSigned,
             peers,
             beginning: Beginning::Founder,
             rebuild_empty_after: None,
             credentials,
-            encryption: Encryption::default(),
             cluster_name: "eggsfs".into(),
             stale_ms: STALE_MS,
             observe_every: Duration::from_secs(1),

@@ -35,6 +35,11 @@ pub enum RunError {
     /// A fault that only a restart may repair.
     #[error("stopped because of a fault: {0}")]
     Fault(String),
+    /// The self-signed certificate cannot be made or stored.
+    #[error(
+        "cannot keep a certificate for the dashboard in --dir: {0}; make room there, or give --tls-certificate"
+    )]
+    Certificate(io::Error),
     /// The HTTP server stopped unexpectedly.
     #[error("the HTTP server stopped: {0}")]
     Http(#[source] io::Error),

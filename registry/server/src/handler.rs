@@ -8,7 +8,6 @@ use eggs_cluster::access::AuditLog;
 use eggs_cluster::program_version;
 use eggs_host::{NameBinding, ProcessIdentity, RecoveryAgent, not_read};
 use eggs_machine::StoreRead;
-use eggs_proto::hello::Secret;
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};
 use eggs_proto::registry::{
     DiskPace, RegistryReply, RegistryRequest, SCHEMES_MAX, SchemeInUse, SpaceLevel, SpaceReport,
@@ -17,24 +16,27 @@ use eggs_proto::registry::{
 use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{
     AdmissionVerdict, CallError, CallResult, ClientIdentity, InvalidArgument, MessageKind, NodeId,
-    ProcessRole, Refusal, RequestId, decode_request, encode,
+    ProcessRole, Refusal, RequestId, decode, decode_request, encode,
 };
 use eggs_raft::Node;
 use eggs_registry_state::{
     Beat, GROUPS_MAX, Registration, RegistryCommand, RegistryOutcome, SERVICES_PER_NODE_MAX,
     is_bound, is_registered, schemes_need_note, space_of,
 };
-use eggs_rpc::{Answer, Handler, Peer, PeerRole, Reply, Request};
+use eggs_rpc::{Answer, Credentials, Handler, Peer, Reply, Request};
 use eggs_trace::name_request;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::administrative::AdministrativeAct;
+use crate::authority::AuthorityService;
 use crate::chronicle;
 use crate::config::UnknownProcess;
+use crate::dashboard_access;
 use crate::last_known::last_known;
 use crate::leader_forwarding::LeaderForwarder;
 use crate::locations;
 use crate::members;
+use crate::permissions::{permits, permits_kind};
 use crate::queries;
 use crate::replica::Replica;
 use crate::restricted;
@@ -45,8 +47,7 @@ pub(crate) struct RegistryHandler {
     standing: Mutex<Standing>,
     started: OnceLock<StartedReplica>,
     audit: AuditLog,
-    /// The cluster secret.
-    secret: Secret,
+    credentials: Credentials,
     recovery: Arc<RecoveryAgent>,
 }
 
@@ -54,6 +55,7 @@ struct StartedReplica {
     node: Arc<Node>,
     replica: Arc<Replica>,
     forward: LeaderForwarder,
+    authority: AuthorityService,
 }
 
 /// The founding state of a process, for other processes that found a registry.
@@ -69,13 +71,17 @@ pub(crate) fn standing(identity: &ProcessIdentity) -> Standing {
 }
 
 impl RegistryHandler {
-    pub(crate) fn new(standing: Standing, secret: Secret, recovery: Arc<RecoveryAgent>) -> Self {
+    pub(crate) fn new(
+        standing: Standing,
+        credentials: Credentials,
+        recovery: Arc<RecoveryAgent>,
+    ) -> Self {
         Self {
             standing: Mutex::new(standing),
             started: OnceLock::new(),
             audit: AuditLog::default(),
             recovery,
-            secret,
+            credentials,
         }
     }
 
@@ -108,11 +114,17 @@ impl RegistryHandler {
     }
 
     /// Starts serving requests with the replica.
-    pub(crate) fn start(&self, node: Arc<Node>, replica: Arc<Replica>, forward: LeaderForwarder) {
+    pub(crate) fn start(
+        &self,
+        node: Arc<Node>,
+        authority: AuthorityService,
+        forward: LeaderForwarder,
+    ) {
         // This is the only call, so the cell is empty.
         let _ = self.started.set(StartedReplica {
             node,
-            replica,
+            replica: authority.replica.clone(),
+            authority,
             forward,
         });
     }
@@ -120,7 +132,11 @@ impl RegistryHandler {
 
 impl RegistryHandler {
     async fn reply(&self, peer: &Peer, request: Request) -> Reply {
-        if request.kind == MessageKind::Meta && peer.role == PeerRole::Server {
+        if !permits_kind(peer.holder(), &request) {
+            self.audit.denied(peer, "Meta", &CallError::Forbidden);
+            return refuse(CallError::Forbidden);
+        }
+        if request.kind == MessageKind::Meta {
             return Reply {
                 body: encode(&self.meta(&request).await).into(),
                 payload: Bytes::new(),
@@ -130,15 +146,55 @@ impl RegistryHandler {
             return refuse(CallError::Unavailable("starting".into()));
         };
         match request.kind {
+            MessageKind::Authority => {
+                let outcome = match decode(&request.body) {
+                    Ok(asked) => started.authority.answer(peer, asked).await,
+                    Err(_) => Err(CallError::Malformed),
+                };
+                Reply {
+                    body: encode(&outcome).into(),
+                    payload: Bytes::new(),
+                }
+            }
+            MessageKind::Registry
+                if self.credentials.judge_peer(peer.claims()) != AdmissionVerdict::Accepted =>
+            {
+                refuse(CallError::Unavailable(format!(
+                    "the certificate of {} has expired or is revoked",
+                    peer.holder()
+                )))
+            }
             MessageKind::Registry => {
                 let deadline = request.deadline.into_std();
                 let (act, outcome) = match decode_request::<RegistryRequest>(&request.body) {
+                    Ok(asked) if !permits(peer.holder(), &asked) => {
+                        let error = restricted::denial(peer);
+                        self.audit.denied(peer, asked.kind(), &error);
+                        (None, Err(error))
+                    }
+                    // A follower does not forward it, because the leader has to know the client.
+                    Ok(RegistryRequest::RateShare { client, demand })
+                        if let Some(identity) = &peer.identity =>
+                    {
+                        let share = queries::rate_share(
+                            &started.replica,
+                            &identity.name,
+                            (client, demand),
+                            deadline,
+                        );
+                        return reply_of(&share.await);
+                    }
                     Ok(RegistryRequest::LastKnown) => {
                         (None, last_known(&started.node, &started.replica).await)
                     }
+                    Ok(RegistryRequest::Dashboard { id, request }) => {
+                        let answer =
+                            dashboard_access::answer(&started.replica, peer, id, request, deadline);
+                        return reply_of(&answer.await);
+                    }
                     Ok(asked) => {
                         let act = AdministrativeAct::of(&asked);
-                        let outcome = answer(&started.replica, peer.role, asked, deadline).await;
+                        let outcome = answer(&started.replica, asked, deadline).await;
                         (act, outcome)
                     }
                     Err(error) => (None, Err(error)),
@@ -167,21 +223,18 @@ impl RegistryHandler {
                     payload: Bytes::new(),
                 }
             }
-            MessageKind::Raft if peer.role == PeerRole::Server => {
+            MessageKind::Raft => {
                 let (body, payload) = started
                     .node
                     .handle_peer(request.body, request.payload)
                     .await;
                 Reply { body, payload }
             }
-            MessageKind::Raft | MessageKind::Meta => {
-                let error = CallError::Forbidden;
-                self.audit.denied(peer, "Meta", &error);
-                refuse(error)
-            }
-            MessageKind::Hello | MessageKind::Shard | MessageKind::Cdc | MessageKind::Block => {
-                refuse(CallError::NotHosted)
-            }
+            MessageKind::Meta
+            | MessageKind::Hello
+            | MessageKind::Shard
+            | MessageKind::Cdc
+            | MessageKind::Block => refuse(CallError::NotHosted),
             MessageKind::Unknown => refuse(Refusal::Unsupported.into()),
         }
     }
@@ -189,37 +242,15 @@ impl RegistryHandler {
 
 impl Handler for RegistryHandler {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
-        let Some(identity) = peer.identity.clone() else {
-            return self.reply(peer, request).await.into();
-        };
-        if request.kind == MessageKind::Registry
-            && let Err((kind, error)) = restricted::permit(&identity, &request.body)
-        {
-            self.audit.denied(peer, kind, &error);
-            return refuse(error).into();
-        }
-        // Followers do not forward these requests, because the leader has to know the client.
-        if let (Some(started), MessageKind::Registry) = (self.started.get(), request.kind) {
-            let (replica, deadline) = (&started.replica, request.deadline.into_std());
-            match decode_request(&request.body) {
-                Ok(RegistryRequest::RenewIdentity { id }) => {
-                    let by = (&*identity, &self.secret);
-                    let outcome = restricted::renew(replica, by, id, deadline).await;
-                    if outcome.is_ok() {
-                        AuditLog::changed(peer, "renew identity", &identity.name);
-                    }
-                    return reply_of(&outcome).into();
-                }
-                Ok(RegistryRequest::RateShare { client, demand }) => {
-                    let share =
-                        queries::rate_share(replica, &identity.name, (client, demand), deadline);
-                    return reply_of(&share.await).into();
-                }
-                Ok(_) | Err(_) => {}
-            }
-        }
+        let identity = peer
+            .identity
+            .as_ref()
+            .filter(|_| request.kind == MessageKind::Registry);
         let reply = self.reply(peer, request).await;
-        restricted::filter(&identity, reply).into()
+        match identity {
+            Some(identity) => restricted::filter(identity, reply).into(),
+            None => reply.into(),
+        }
     }
 
     fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
@@ -241,46 +272,28 @@ fn reply_of(outcome: &RegistryOutcome) -> Reply {
     }
 }
 
-/// Checks permissions and handles a request.
-async fn answer(
-    replica: &Replica,
-    role: PeerRole,
-    request: RegistryRequest,
-    deadline: Instant,
-) -> RegistryOutcome {
+/// Handles a request that the peer may send.
+async fn answer(replica: &Replica, request: RegistryRequest, deadline: Instant) -> RegistryOutcome {
     name_request(request.kind());
     match request {
         RegistryRequest::Map { known } => queries::map(replica, known, deadline).await,
-        RegistryRequest::Clock { report } => {
-            if report.is_some() {
-                servers_only(role)?;
-            }
-            crate::clock_reports::answer(replica, report)
-        }
+        RegistryRequest::Clock { report } => crate::clock_reports::answer(replica, report),
         RegistryRequest::Health => queries::cluster_health(replica, deadline).await,
         RegistryRequest::Disks => queries::disks(replica, deadline).await,
-        RegistryRequest::Pace { node, disks } => {
-            servers_only(role)?;
-            note_pace(replica, node, disks)
-        }
+        RegistryRequest::Pace { node, disks } => note_pace(replica, node, disks),
         RegistryRequest::Describe {
             id,
             node,
             description,
         } => {
-            servers_only(role)?;
             let command = RegistryCommand::Describe { node, description };
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::Activity { node, report } => {
-            servers_only(role)?;
             leader_only(replica)?;
             chronicle::receive_report(replica, node, report)
         }
-        RegistryRequest::Keys => {
-            servers_only(role)?;
-            queries::keys(replica, deadline).await
-        }
+        RegistryRequest::Keys => queries::keys(replica, deadline).await,
         RegistryRequest::RegisterNode {
             id,
             node,
@@ -288,7 +301,6 @@ async fn answer(
             groups,
             services,
         } => {
-            servers_only(role)?;
             let registration = Registration {
                 node,
                 address,
@@ -302,7 +314,6 @@ async fn answer(
             leads,
             services,
         } => {
-            servers_only(role)?;
             let beat = Beat {
                 node,
                 leads,
@@ -311,7 +322,6 @@ async fn answer(
             heartbeat(replica, beat)
         }
         RegistryRequest::SetServiceState { id, service, state } => {
-            servers_only(role)?;
             let command = RegistryCommand::SetServiceState { service, state };
             tracing::info!(%service, ?state, "state of a disk is set by hand");
             replica.propose(&command, Some(id), deadline).await
@@ -321,7 +331,6 @@ async fn answer(
             node,
             incarnation,
         } => {
-            servers_only(role)?;
             let command = RegistryCommand::Claim { node, incarnation };
             replica.propose(&command, Some(id), deadline).await
         }
@@ -330,27 +339,22 @@ async fn answer(
             node,
             incarnation,
         } => {
-            servers_only(role)?;
             check_binding(replica, node, deadline).await?;
             let command = RegistryCommand::Claim { node, incarnation };
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::ClaimLocation { id, claim } => {
-            servers_only(role)?;
             locations::claim(replica, id, claim, deadline).await
         }
         RegistryRequest::Reviews => locations::reviews(replica, deadline).await,
         RegistryRequest::Reviewed { progress } => {
-            servers_only(role)?;
             let command = RegistryCommand::NoteReview(progress);
             replica.propose(&command, None, deadline).await
         }
         RegistryRequest::Members { id, node, groups } => {
-            servers_only(role)?;
             members::note(replica, (id, node), groups, deadline).await
         }
         RegistryRequest::Retire { id, node } => {
-            servers_only(role)?;
             tracing::info!(%node, "a process retires");
             let command = RegistryCommand::Retire { node };
             replica.propose(&command, Some(id), deadline).await
@@ -360,107 +364,87 @@ async fn answer(
             node,
             was,
             incarnation,
-        } => {
-            servers_only(role)?;
-            succeed(replica, (id, node), (was, incarnation), deadline).await
-        }
+        } => succeed(replica, (id, node), (was, incarnation), deadline).await,
         RegistryRequest::Schemes { id, node, in_use } => {
-            servers_only(role)?;
             note_schemes(replica, (id, node), in_use, deadline).await
         }
         RegistryRequest::RootSchemes { id, node, in_use } => {
-            servers_only(role)?;
             let command = RegistryCommand::ReplaceSchemes { node, in_use };
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::MetricsAddress { id, node, address } => {
-            servers_only(role)?;
             let command = RegistryCommand::NoteMetricsAddress { node, address };
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::SetQuota { id, dir, limits } => {
-            servers_only(role)?;
             tracing::info!(%dir, ?limits, "the quota of a directory is set");
             let command = RegistryCommand::SetQuota { dir, limits };
             replica.propose(&command, Some(id), deadline).await
         }
+        RegistryRequest::RenewIdentity { id, identity } => {
+            let command = RegistryCommand::RenewIdentity {
+                serial: identity.serial,
+                identity,
+            };
+            replica.propose(&command, Some(id), deadline).await
+        }
+        RegistryRequest::Certificates => queries::certificates(replica, deadline).await,
+        RegistryRequest::ChangeCertificates { id, change } => {
+            let command = RegistryCommand::ChangeCertificates(change);
+            replica.propose(&command, Some(id), deadline).await
+        }
         // Restricted clients are answered before.
-        RegistryRequest::RenewIdentity { .. } | RegistryRequest::RateShare { .. } => {
-            Err(CallError::Forbidden)
-        }
-        RegistryRequest::Settings => {
-            servers_only(role)?;
-            queries::settings(replica, deadline).await
-        }
+        RegistryRequest::RateShare { .. } => Err(CallError::Forbidden),
+        RegistryRequest::Settings => queries::settings(replica, deadline).await,
         RegistryRequest::ChangeSetting { id, change } => {
-            servers_only(role)?;
             let command = RegistryCommand::ChangeSetting(change);
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::Data => queries::data(replica, deadline).await,
         RegistryRequest::NoteData { id, news } => {
-            servers_only(role)?;
             crate::data_news::note(replica, id, news, deadline).await
         }
         RegistryRequest::Work => queries::work(replica, deadline).await,
         RegistryRequest::ReportWork { node, progress } => {
-            servers_only(role)?;
             leader_only(replica)?;
             replica.work.put(node, progress, Instant::now());
             queries::work(replica, deadline).await
         }
-        RegistryRequest::Identities => {
-            servers_only(role)?;
-            queries::identities(replica, deadline).await
-        }
+        RegistryRequest::Identities => queries::identities(replica, deadline).await,
         RegistryRequest::IssueIdentity { id, identity } => {
-            servers_only(role)?;
             let command = RegistryCommand::IssueIdentity(identity);
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::RevokeIdentity { id, name } => {
-            servers_only(role)?;
             let command = RegistryCommand::RevokeIdentity { name };
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::ReportReplicas { node, report } => {
-            servers_only(role)?;
             crate::replica_reports::note(replica, (node, report), deadline).await
         }
         RegistryRequest::Position { node } => {
-            servers_only(role)?;
             crate::replica_reports::position(replica, node, deadline).await
         }
         RegistryRequest::Space { id, node, report } => {
-            servers_only(role)?;
             note_space(replica, (id, node), report, deadline).await
         }
         RegistryRequest::Program { id, node, program } => {
-            servers_only(role)?;
             note_program(replica, (id, node), program, deadline).await
         }
-        RegistryRequest::LastKnown => Err(CallError::NotHosted), // answered before
+        // These are answered before.
+        RegistryRequest::LastKnown | RegistryRequest::Dashboard { .. } => Err(CallError::NotHosted),
         RegistryRequest::LostProcesses => queries::lost_processes(replica, deadline).await,
         RegistryRequest::NoteRecovery { id, plan } => {
-            servers_only(role)?;
             let command = RegistryCommand::NoteRecovery(plan);
             replica.propose(&command, Some(id), deadline).await
         }
         RegistryRequest::Upgrade => queries::upgrade(replica, deadline).await,
         RegistryRequest::RaiseLevel { id, level } => {
-            servers_only(role)?;
             tracing::info!(%level, "an upgrade is finished by hand");
             let version = program_version().version;
             let command = RegistryCommand::RaiseLevel { level, version };
             replica.propose(&command, Some(id), deadline).await
         }
-    }
-}
-
-fn servers_only(role: PeerRole) -> Result<(), CallError> {
-    match role {
-        PeerRole::Server => Ok(()),
-        PeerRole::Client => Err(CallError::Forbidden),
     }
 }
 

@@ -7,16 +7,16 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use bytes::Bytes;
-use eggs_proto::{CallError, MessageKind, NodeId};
+use eggs_proto::{CallError, MessageKind, NodeId, ProcessRole};
 use eggs_registry_state::RegistryOutcome;
-use eggs_rpc::{Client, Peer, PeerRole, Reply, Request};
+use eggs_rpc::{Client, Peer, Reply, Request};
 
 /// Name under which replicas open connections for forwarding.
 const PROGRAM: &str = "eggsshuckle-forward";
 
 /// Returns true if another replica forwards the requests of this connection.
 pub(crate) fn is_forwarded(peer: &Peer) -> bool {
-    peer.program == PROGRAM && peer.role == PeerRole::Server
+    peer.program == PROGRAM && peer.holder().process_role() == Some(ProcessRole::Registry)
 }
 
 /// Forwards requests to the leader.

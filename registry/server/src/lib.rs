@@ -14,9 +14,11 @@ const _: () = assert!(!eggs_raft::SIMULATED);
 
 mod activity_reports;
 mod administrative;
+mod authority;
 mod chronicle;
 mod clock_reports;
 mod config;
+mod dashboard_access;
 mod data_news;
 mod disk_latencies;
 mod error;
@@ -29,6 +31,7 @@ mod leader_forwarding;
 mod locations;
 mod members;
 mod observer;
+mod permissions;
 mod queries;
 mod rate_shares;
 mod remedies;
@@ -41,6 +44,6 @@ mod staleness;
 mod status;
 mod work_reports;
 
-pub use config::{Beginning, Config};
+pub use config::{Beginning, Config, DashboardMode};
 pub use error::RunError;
 pub use run::{Registry, Running, run, start};

@@ -62,7 +62,7 @@ fn note_state_age(replica: &Replica, health: &eggs_obs::Health) {
 
 fn report_fault(health: &eggs_obs::Health, fault: &Fault) {
     tracing::error!(%fault, "the registry's state cannot be read");
-    health.set_dead(fault.to_string());
+    health.set_dead();
 }
 
 /// Proposes the collected heartbeats. Elapsed time counts from the last attempt, even a failed one.

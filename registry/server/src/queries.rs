@@ -47,6 +47,14 @@ pub(crate) async fn identities(replica: &Replica, deadline: Instant) -> Registry
     .await
 }
 
+/// The certificates in use, and the revocations.
+pub(crate) async fn certificates(replica: &Replica, deadline: Instant) -> RegistryOutcome {
+    linearizable(replica, deadline, |store| {
+        eggs_registry_state::certificates(store).map(RegistryReply::Certificates)
+    })
+    .await
+}
+
 /// The health findings.
 pub(crate) async fn cluster_health(replica: &Replica, deadline: Instant) -> RegistryOutcome {
     linearizable(replica, deadline, |store| {
@@ -138,7 +146,7 @@ async fn with_settings(
     .await
 }
 
-async fn linearizable(
+pub(crate) async fn linearizable(
     replica: &Replica,
     deadline: Instant,
     read: impl FnOnce(&dyn StoreRead) -> Result<RegistryReply, Fault>,

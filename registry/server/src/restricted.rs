@@ -1,18 +1,14 @@
 //! Requests of restricted clients (ADR 57). They may fetch the cluster map and their share of the
 //! limits, and renew their credentials.
 
-use std::time::Instant;
-
 use bytes::Bytes;
-use eggs_cluster::access::needs;
-use eggs_proto::hello::Secret;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::RegistryReply;
 use eggs_proto::{
     AccessDenial, AccessProblem, AccessRight, AdmissionVerdict, CallError, ClientIdentity, Refusal,
-    RenewalRule, RequestId, Time, decode, decode_request, encode,
+    decode, encode,
 };
-use eggs_registry_state::{RegistryCommand, RegistryOutcome, client_identity};
-use eggs_rpc::Reply;
+use eggs_registry_state::{RegistryOutcome, client_identity};
+use eggs_rpc::{Peer, Reply};
 
 use crate::queries;
 use crate::replica::Replica;
@@ -33,50 +29,17 @@ pub(crate) fn admit(replica: &Replica, identity: &ClientIdentity) -> AdmissionVe
     }
 }
 
-/// Refuses all requests but those that restricted clients may send.
-pub(crate) fn permit(
-    identity: &ClientIdentity,
-    body: &[u8],
-) -> Result<(), (&'static str, CallError)> {
-    let request: RegistryRequest = decode_request(body).map_err(|error| ("unreadable", error))?;
-    let may_renew = identity.renewal == RenewalRule::ByClient;
-    let is_renewal = matches!(request, RegistryRequest::RenewIdentity { .. });
-    if needs::permits_registry(&request) && (may_renew || !is_renewal) {
-        return Ok(());
-    }
+/// The error for a request that this peer may not send.
+pub(crate) fn denial(peer: &Peer) -> CallError {
+    let Some(identity) = &peer.identity else {
+        return CallError::Forbidden;
+    };
     let denial = AccessDenial {
         identity: identity.name.clone(),
         problem: AccessProblem::Request,
         inode: None,
     };
-    let refusal = Refusal::Denied(Box::new(denial));
-    Err((request.kind(), refusal.into()))
-}
-
-/// Issues another credential with the same rights and lifetime.
-pub(crate) async fn renew(
-    replica: &Replica,
-    (identity, secret): (&ClientIdentity, &Secret),
-    id: RequestId,
-    deadline: Instant,
-) -> RegistryOutcome {
-    // The serial number is the time at which the credential was issued.
-    let lifetime = identity.expires.ms_since(Time(identity.serial));
-    let command = RegistryCommand::RenewIdentity {
-        serial: identity.serial,
-        identity: ClientIdentity {
-            expires: replica.group.clock().date.plus_ms(lifetime),
-            ..identity.clone()
-        },
-    };
-    match replica.propose(&command, Some(id), deadline).await? {
-        RegistryReply::Issued(renewed) => {
-            let old = secret.derive_identity(identity);
-            let new = secret.derive_identity(&renewed);
-            Ok(RegistryReply::Renewed(old.pack_renewed(renewed, &new)))
-        }
-        _other => Err(CallError::Unavailable("an unexpected reply".into())),
-    }
+    Refusal::Denied(Box::new(denial)).into()
 }
 
 /// Removes from a cluster map what does not concern the client: the quotas of other directories.

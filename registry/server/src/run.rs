@@ -19,10 +19,12 @@ use eggs_rpc::{ActivityMeter, Client, ClientLimits, Server, ServerLimits};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::authority::AuthorityService;
+use crate::dashboard_access::applied_grant;
 use crate::disk_latencies::PendingLatencies;
 use crate::handler::{RegistryHandler, standing};
 use crate::heartbeats::PendingHeartbeats;
-use crate::http::{HttpContext, HttpServer};
+use crate::http::{HttpContext, HttpServer, prepare_certificate};
 use crate::leader_forwarding::LeaderForwarder;
 use crate::replica::{Replica, address};
 use crate::samples::SampleHistory;
@@ -66,7 +68,7 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
     config.credentials = config.credentials.behind(recovery.gate());
     let handler = Arc::new(RegistryHandler::new(
         standing(&identity),
-        config.credentials.own_secret().clone(),
+        config.credentials.clone(),
         recovery.clone(),
     ));
     let limits = ServerLimits {
@@ -82,14 +84,10 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
     let meter = ActivityMeter::default();
     let server = server
         .map_err(|cause| listen_error("--listen", config.listen, cause))?
-        .metered(meter.clone())
-        .encrypting(config.encryption);
-    let http = HttpServer::bind(config.http).await;
-    let mut http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
-    if let Some((address, acceptor)) = config.https.clone() {
-        let bound = http.bind_tls(address, acceptor).await;
-        bound.map_err(|cause| listen_error("--https", address, cause))?;
-    }
+        .metered(meter.clone());
+    let tls = prepare_certificate(&config).map_err(RunError::Certificate)?;
+    let http = HttpServer::bind(config.http, tls).await;
+    let http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
     let rpc = Client::new(
         config.credentials.clone(),
         "eggsshuckle",
@@ -105,6 +103,7 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
         listen: config.listen,
         advertised: *config.peers.get(&config.id).unwrap_or(&config.listen),
     };
+    host.cluster.keep_credentials();
     Ok(Registry {
         config,
         host,
@@ -193,7 +192,11 @@ async fn begin(
     let connect =
         |program: &str| Client::new(config.credentials.clone(), program, ClientLimits::default());
     let forward = LeaderForwarder::new(connect, config.members());
-    handler.start(node.clone(), replica.clone(), forward);
+    let authority = AuthorityService {
+        replica: replica.clone(),
+        cluster: host.cluster.clone(),
+    };
+    handler.start(node.clone(), authority, forward);
     Ok((node, replica))
 }
 
@@ -216,6 +219,13 @@ async fn serve(
     let cluster = host.cluster.clone();
     let reporting = report_activity(cluster, node.id(), meter, working.clone());
     tasks.spawn(reporting);
+    let authority = AuthorityService {
+        replica: replica.clone(),
+        cluster: host.cluster.clone(),
+    };
+    tasks.spawn(working_until(working.clone(), async move {
+        authority.follow_revocations().await;
+    }));
     let chronicled = replica.clone();
     tasks.spawn(working_until(working.clone(), async move {
         chronicle::run(&chronicled).await;
@@ -229,7 +239,7 @@ async fn serve(
     let outcome = tokio::select! {
         () = shutdown.cancelled() => Ok(()),
         fault = node.fatal() => Err(RunError::Fault(fault)),
-        error = http.run(Arc::new(web), console(config)) => Err(RunError::Http(error)),
+        error = http.run(Arc::new(web), console(config, &replica)) => Err(RunError::Http(error)),
         error = identity::confirm_again(host) => Err(error.into()),
     };
     if let Err(RunError::Fault(reason)) = &outcome {
@@ -254,10 +264,13 @@ async fn working_until(stop: CancellationToken, task: impl Future<Output = ()>) 
 }
 
 /// The part of the dashboard behind the sign-in. It is a client of this cluster.
-fn console(config: &Config) -> Arc<Console> {
+fn console(config: &Config, replica: &Arc<Replica>) -> Arc<Console> {
     let registry = config.peers.values().copied().collect();
     let client = ClientConfig::new(registry, config.credentials.clone(), "dashboard");
-    Console::new(config.credentials.own_secret().clone(), client)
+    // A running job keeps the console, but must not keep the store open.
+    let replica = Arc::downgrade(replica);
+    let lookup = move |token| applied_grant(&*replica.upgrade()?, token);
+    Console::new(Box::new(lookup), client)
 }
 
 fn check_peers(config: &Config) -> Result<(), RunError> {

@@ -4,7 +4,7 @@
 // function that draws it. An answer is dropped if the visitor has moved on meanwhile.
 
 import { loadClients } from "./clients.js";
-import { begin, onSession, signIn } from "./console.js";
+import { begin, checkSession, onSession, signIn } from "./console.js";
 import { loadData } from "./data.js";
 import { loadDisks } from "./disks.js";
 import { byId, setAttribute, setText } from "./dom.js";
@@ -25,6 +25,8 @@ const PAGES = { overview: loadOverview, hosts: loadHosts, host: loadHost, disks:
 let last = null;
 let lastAt = performance.now();
 let failure = null;
+// True while the server shows no status without a session. Each address then shows the form to sign in.
+let isLocked = false;
 let place = { view: null, rest: "" };
 // The place for which a request is under way. A slow server gets no second one.
 let loading = null;
@@ -35,12 +37,23 @@ async function follow() {
     lastAt = performance.now();
     failure = null;
     showHeader(last);
+    setLocked(false);
   } catch (error) {
     failure = error.message;
+    if (error.status === 401) setLocked(true);
   }
   showContact();
   if (!failure) refresh();
   setTimeout(follow, EVERY_MS);
+}
+
+function setLocked(locked) {
+  if (locked === isLocked) return;
+  isLocked = locked;
+  if (locked) last = null;
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  checkSession();
+  route();
 }
 
 async function refresh() {
@@ -71,7 +84,11 @@ function showHeader({ cluster, version, health }) {
 function showContact() {
   const silent = performance.now() - lastAt;
   const text = byId("contact-text");
-  if (!last) {
+  if (isLocked) {
+    setAttribute(document.body, "data-contact", "locked");
+    setText(text, "Sign in to see this cluster");
+    document.title = "EggsFS: sign in";
+  } else if (!last) {
     setAttribute(document.body, "data-contact", failure ? "lost" : "waiting");
     setText(text, failure ? `No answer yet (${failure}); trying on` : "Waiting for the first answer…");
   } else if (silent > LOST_AFTER_MS || (failure && silent > EVERY_MS * 2)) {
@@ -89,6 +106,7 @@ function showContact() {
 
 function placeOf(hash) {
   if (hash.startsWith("#/files")) return { view: "files", rest: hash.slice("#/files".length) };
+  if (isLocked) return { view: "files", rest: "" };
   const [, name, rest = ""] = hash.split("?")[0].split("/");
   if (name === "hosts" && rest) return { view: "host", rest };
   return { view: Object.hasOwn(PAGES, name) && name !== "host" ? name : "overview", rest: "" };
@@ -118,6 +136,6 @@ function route() {
 setInterval(showContact, 1000);
 window.addEventListener("hashchange", route);
 byId("skip").addEventListener("click", () => byId("main").focus());
-onSession(refresh);
+onSession((found) => (found && isLocked ? setLocked(false) : refresh()));
 begin().then(route);
 follow();

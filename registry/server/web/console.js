@@ -19,6 +19,7 @@ function setSession(found) {
   session = found;
   document.body.dataset.role = found?.role ?? "none";
   byId("sign-out").hidden = !found;
+  setText(byId("sign-out-error"), "");
   byId("sign-in").hidden = Boolean(found);
   for (const listener of listeners) listener(found);
 }
@@ -51,9 +52,20 @@ export async function begin() {
     signIn(byId("code").value);
   });
   byId("sign-out").addEventListener("click", async () => {
-    await ask("session", "DELETE").catch(() => {});
-    setSession(null);
+    try {
+      await ask("session", "DELETE");
+      setSession(null);
+    } catch (error) {
+      setText(byId("sign-out-error"), `You are still signed in; try again. The cause: ${error.message}`);
+    }
   });
+  await checkSession();
+}
+
+// Asks for the session, which another tab may have begun or ended. A sign-in in the meantime wins.
+export async function checkSession() {
+  const before = session;
   // Without a session, the answer is an error.
-  setSession(await ask("session").catch(() => null));
+  const found = await request("console/session").catch(() => null);
+  if (session === before) setSession(found);
 }

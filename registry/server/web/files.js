@@ -106,4 +106,5 @@ byId("directory-details").addEventListener("click", () => inspect(path, refresh)
 onSession((found) => {
   byId("browser").hidden = !found;
   if (found) refresh();
+  else byId("jobs-section").hidden = true;
 });

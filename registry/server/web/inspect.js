@@ -103,20 +103,22 @@ async function quota(path) {
   const address = `quota?${new URLSearchParams({ path })}`;
   const field = (step) => element("input", { type: "number", min: 0, step, placeholder: "no limit" });
   const [size, files, now] = [field("any"), field(1), element("p", { id: "quota", role: "status" })];
+  const old = element("input", { type: "checkbox" });
   const show = (limits) => {
-    const { bytes_max = null, files_max = null } = limits ?? {};
+    const { bytes_max = null, files_max = null, counts_old = false } = limits ?? {};
+    old.checked = counts_old;
     size.value = bytes_max === null ? "" : bytes_max / 2 ** 30;
     files.value = files_max ?? "";
-    const parts = [bytes_max !== null && bytes(bytes_max), files_max !== null && `${number(files_max)} files`];
+    const parts = [bytes_max !== null && bytes(bytes_max), files_max !== null && `${number(files_max)} files`, counts_old && "with old versions"];
     setText(now, `Quota: ${parts.filter(Boolean).join(", ") || "none of its own"}`);
   };
   const typed = (input, unit) => (input.value === "" ? null : Math.round(input.value * unit));
   const set = action("Set quota", async () => {
     if (!size.reportValidity() || !files.reportValidity()) return;
-    show(await ask(address, "POST", { bytes_max: typed(size, 2 ** 30), files_max: typed(files, 1) }));
+    show(await ask(address, "POST", { bytes_max: typed(size, 2 ** 30), files_max: typed(files, 1), counts_old: old.checked }));
   });
   show(await ask(address));
-  return element("div", {}, now, element("p", { class: "operator" }, element("label", {}, size, " GiB "), element("label", {}, files, " files "), set));
+  return element("div", {}, now, element("p", { class: "operator" }, element("label", {}, size, " GiB "), element("label", {}, files, " files "), element("label", {}, old, " count old versions "), set));
 }
 
 // Opens the dialog. Calls `done` after something was restored.

@@ -10,7 +10,7 @@ const EDITS = { Off: "only replacing", Append: "appending and replacing", On: "i
 // The name and the value of a policy.
 export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit }) {
   const span = (ms) => (ms === null ? "forever" : ms === DAY_MS ? "1 day" : `${+(ms / DAY_MS).toPrecision(3)} days`);
-  if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}`];
+  if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}${Snapshot.versioned ? ", S3 versions until they are deleted" : ""}`];
   if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${bytes(row.extent_bytes_max)}`).join(", ")];
   if (Class) return ["Disks", `flash up to ${bytes(Class.flash_bytes_max)}, then hard disks`];
   if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${span(Age.hdd_after_ms)}`];

@@ -16,7 +16,7 @@ use eggs_proto::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{ClusterActivity, NewEvent, SlowRules};
+use crate::{ClusterActivity, GrantChange, NewEvent, SlowRules};
 
 /// A command. The position of a variant is its number in the log: append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,6 +153,10 @@ pub enum RegistryCommand {
     NoteRecovery(RecoveryPlan),
     /// A collector or a shard reports news about the data.
     NoteData(eggs_proto::damage::DataNews),
+    /// Notes or revokes a certificate, or uses a join token.
+    ChangeCertificates(eggs_proto::authority::CertificateChange),
+    /// A token for the dashboard begins or ends.
+    ChangeGrants(GrantChange),
 }
 
 impl RegistryCommand {
@@ -182,6 +186,7 @@ impl RegistryCommand {
             | Self::SetQuota { .. }
             // So are settings and identities.
             | Self::ChangeSetting(_)
+            | Self::ChangeCertificates(_)
             | Self::IssueIdentity(_)
             | Self::RenewIdentity { .. }
             | Self::RevokeIdentity { .. }
@@ -191,6 +196,8 @@ impl RegistryCommand {
             // The load is one record, and the log of events is bounded.
             | Self::NoteActivity(_)
             | Self::NoteEvents(_)
+            // Tokens are bounded, and an operator must be able to sign in.
+            | Self::ChangeGrants(_)
             // Succession frees space in the end, and its rate is limited.
             | Self::NameSuccessor { .. } => None,
         }

@@ -63,9 +63,10 @@ pub use limits::{
     SUCCESSION_PAUSE_MS,
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
-pub use ops::lost_processes;
 pub use ops::settings;
+pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
 pub use ops::{NameContender, is_granted, reviews};
+pub use ops::{certificates, known_certificate, lost_processes, revocations};
 pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
 pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;

@@ -84,6 +84,7 @@ fn apply(
         }
         RegistryCommand::NoteActivity(activity) => ops::note_activity(&mut tx, activity)?,
         RegistryCommand::NoteEvents(events) => ops::note_events(&mut tx, events)?,
+        RegistryCommand::ChangeGrants(change) => reply = ops::change_grants(&mut tx, change)?,
         RegistryCommand::NoteData(news) => ops::note_data(&mut tx, news)?,
         RegistryCommand::SetQuota { dir, limits } => ops::set_quota(&mut tx, dir, limits)?,
         RegistryCommand::NoteProgram { node, program } => {
@@ -92,6 +93,7 @@ fn apply(
         RegistryCommand::RaiseLevel { level, version } => {
             ops::raise_level(&mut tx, level, version)?;
         }
+        RegistryCommand::ChangeCertificates(change) => ops::change_certificates(&mut tx, change)?,
         RegistryCommand::IssueIdentity(identity) => {
             reply = RegistryReply::Issued(ops::issue_identity(&mut tx, identity)?);
         }

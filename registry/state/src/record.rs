@@ -58,6 +58,8 @@ impl ClusterRecord {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeRecord {
     pub address: String,
+    /// How many disks the process has brought into the cluster, in all its runs.
+    pub disks_added: usize,
     pub started: Time,
     pub last_seen: Time,
     /// Observed time of the last heartbeat.
@@ -310,11 +312,12 @@ mod tests {
         check(&cluster, expect!["010102030405060708"]);
         let process = NodeRecord {
             address: "a".into(),
+            disks_added: 9,
             started: Time(1),
             last_seen: Time(2),
             seen_ms: 300,
         };
-        check(&process, expect!["0101610102ac02"]);
+        check(&process, expect!["010161090102ac02"]);
         let service = ServiceRecord {
             node,
             domain: FailureDomainId(1),
@@ -372,9 +375,10 @@ mod tests {
             limits: QuotaLimits {
                 bytes_max: Some(300),
                 files_max: None,
+                counts_old: false,
             },
         };
-        check(&quota, expect!["0101ac0200"]);
+        check(&quota, expect!["0101ac020000"]);
         let identity = ClientIdentityRecord {
             issued: IssuedIdentity {
                 identity: ClientIdentity {

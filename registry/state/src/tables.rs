@@ -8,6 +8,7 @@ use eggs_machine::{
     Fault, Scan, ScanDirection, Store, StoreRead, Stored, Table, TableSpec, from_bytes, to_bytes,
 };
 use eggs_proto::registry::SchemeInUse;
+use eggs_proto::sign_in::TokenHash;
 use eggs_proto::{BlockServiceId, Checksum, GroupId, InodeId, NodeId, Scheme, StorageClass};
 
 /// One [`crate::record::ClusterRecord`] under the empty key.
@@ -70,6 +71,13 @@ pub(crate) const EVENTS: Table = Table(43);
 /// Process, disk or health code → [`crate::events::NotedCondition`].
 pub(crate) const NOTED: Table = Table(44);
 
+/// Checksum of the name of a holder → its newest certificate.
+pub(crate) const CERTIFICATES: Table = Table(45);
+/// One record of all revoked names under the empty key.
+pub(crate) const REVOCATIONS: Table = Table(46);
+/// Join token → the attempt that has used it.
+pub(crate) const USED_TOKENS: Table = Table(47);
+
 /// Process → [`crate::replicas::ReplicasRecord`].
 pub(crate) const REPLICAS: Table = Table(56);
 /// Group between two leaders → [`crate::replicas::HandoverRecord`].
@@ -89,8 +97,11 @@ pub(crate) const REVIEWS: Table = Table(53);
 /// One record of the processes that recoveries have left out, under the empty key.
 pub(crate) const RECOVERY: Table = Table(60);
 
+/// Hash of a token → what it grants on the dashboard.
+pub(crate) const GRANTS: Table = Table(62);
+
 /// The tables of the registry.
-pub const TABLES: [TableSpec; 32] = [
+pub const TABLES: [TableSpec; 36] = [
     TableSpec {
         table: CLUSTER,
         name: "registry_cluster",
@@ -188,6 +199,18 @@ pub const TABLES: [TableSpec; 32] = [
         name: "registry_noted",
     },
     TableSpec {
+        table: CERTIFICATES,
+        name: "registry_certificates",
+    },
+    TableSpec {
+        table: REVOCATIONS,
+        name: "registry_revocations",
+    },
+    TableSpec {
+        table: USED_TOKENS,
+        name: "registry_used_tokens",
+    },
+    TableSpec {
         table: REPLICAS,
         name: "registry_replicas",
     },
@@ -218,6 +241,10 @@ pub const TABLES: [TableSpec; 32] = [
     TableSpec {
         table: RECOVERY,
         name: "registry_recovery",
+    },
+    TableSpec {
+        table: GRANTS,
+        name: "registry_grants",
     },
 ];
 
@@ -280,6 +307,15 @@ impl TableKey for Checksum {
     }
     fn parse(bytes: &[u8]) -> Option<Self> {
         Some(Self(u64::from_be_bytes(bytes.try_into().ok()?)))
+    }
+}
+
+impl TableKey for TokenHash {
+    fn bytes(self) -> Vec<u8> {
+        self.0.to_vec()
+    }
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        bytes.try_into().ok().map(Self)
     }
 }
 

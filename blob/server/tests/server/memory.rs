@@ -11,10 +11,10 @@ use eggs_proto::{
     BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, MessageKind, ServiceKey,
     Statement, StorageClass, Time, decode, encode,
 };
-use eggs_rpc::{Client, ClientLimits, Credentials};
+use eggs_rpc::{Client, ClientLimits, test_cluster};
 use tokio::task::JoinSet;
 
-use crate::program::{self, command, secret, secret_file, start_at};
+use crate::program::{self, command, secret_file, start_at};
 
 const LONG: Duration = Duration::from_secs(60);
 /// What the whole process may take.
@@ -91,7 +91,7 @@ async fn memory_under_load_is_bounded() {
     let asking = |_| {
         Arc::new(Asking {
             client: Client::new(
-                Credentials::client(secret().derive_client()),
+                test_cluster::named("client"),
                 "test",
                 ClientLimits::default(),
             ),

@@ -7,17 +7,13 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use eggs_proto::hello::Secret;
-
 pub const LONG: Duration = Duration::from_secs(30);
-
-pub fn secret() -> Secret {
-    Secret::new([3; 32])
-}
 
 pub fn secret_file(dir: &Path) -> String {
     let path = dir.join("secret");
-    fs::write(&path, secret().to_hex()).unwrap();
+    eggs_rpc::test_cluster::AUTHORITY
+        .write_file(&path, eggs_rpc::ExistingFile::Replace)
+        .unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     path.display().to_string()
 }

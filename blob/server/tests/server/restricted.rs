@@ -4,9 +4,9 @@ use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::{
     AccessRight, Checksum, ClientIdentity, IdentityRoot, InodeId, MacTag, RenewalRule, Time,
 };
-use eggs_rpc::{Client, ClientLimits, Credentials, IdentityCredential};
+use eggs_rpc::{Client, ClientLimits, test_cluster};
 
-use crate::support::{BLOCK, Fixture, fixture, secret};
+use crate::support::{BLOCK, Fixture, fixture};
 
 fn thief() -> Client {
     let identity = ClientIdentity {
@@ -21,12 +21,7 @@ fn thief() -> Client {
         renewal: RenewalRule::ByOperator,
         expires: Time(u64::MAX),
     };
-    let credential = IdentityCredential {
-        secret: secret().derive_identity(&identity),
-        root_names: vec!["root".into()],
-        identity,
-    };
-    let credentials = Credentials::restricted(credential);
+    let credentials = test_cluster::restricted(identity);
     Client::new(credentials, "thief", ClientLimits::default())
 }
 

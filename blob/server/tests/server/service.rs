@@ -5,8 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    BLOCK_BYTES_MAX, BlockServiceId, CallError, CallResult, Checksum, MacTag, MessageKind,
-    Statement, decode, encode,
+    BLOCK_BYTES_MAX, BlockServiceId, Checksum, MacTag, MessageKind, Statement, decode, encode,
 };
 
 use crate::support::{BLOCK, LONG, fixture};
@@ -143,13 +142,6 @@ async fn strange_requests_get_an_answer_and_stop_nothing() {
         let reply = send(MessageKind::Block, body).await.unwrap();
         let answer: BlockResult = decode(&reply.body).unwrap();
         assert_eq!(answer, Err(refusal));
-    }
-    for kind in [MessageKind::Shard, MessageKind::Raft, MessageKind::Registry] {
-        let reply = send(kind, encode(&f.read(0, 0, 1))).await.unwrap();
-        assert_eq!(
-            decode::<CallResult<u64>>(&reply.body).unwrap(),
-            Err(CallError::NotHosted)
-        );
     }
     let with_payload = f.ask(f.read(0, 0, 1), "surplus").await;
     assert_eq!(with_payload, Err(BlockRefusal::Malformed));

@@ -10,12 +10,11 @@ use eggs_blob_server::{BlockMetrics, BlockService, ServedDisks, ServiceLimits};
 use eggs_block_store::{Disk, DiskOptions};
 use eggs_obs::Metrics;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
-use eggs_proto::hello::Secret;
 use eggs_proto::{
     AdmissionVerdict, BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, FeatureLevel,
     MessageKind, ServiceKey, Statement, StorageClass, Time, decode, encode,
 };
-use eggs_rpc::{Client, ClientLimits, Credentials, Server, ServerLimits};
+use eggs_rpc::{Client, ClientLimits, Server, ServerLimits, test_cluster};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -32,10 +31,6 @@ pub struct Fixture {
     pub client: Client,
     pub stop: CancellationToken,
     running: JoinHandle<()>,
-}
-
-pub fn secret() -> Secret {
-    Secret::new([42; 32])
 }
 
 pub fn fixture() -> Fixture {
@@ -61,14 +56,20 @@ pub fn fixture_at(level: FeatureLevel) -> Fixture {
     service.admit_restricted(|_| (AdmissionVerdict::Accepted, Default::default()));
     service.follow_level(move || level);
     let listen = SocketAddr::from(([127, 0, 0, 1], 0));
-    let credentials = Credentials::server(secret());
+    let credentials = test_cluster::named("gc0");
     let limits = ServerLimits {
         payload_bytes_in_flight: ServiceLimits::default().request_bytes_max, // as in the program
         ..ServerLimits::default()
     };
-    let server = Server::bind(listen, credentials.clone(), limits, Arc::new(service)).unwrap();
+    let server = Server::bind(
+        listen,
+        test_cluster::named("blocks0"),
+        limits,
+        Arc::new(service),
+    )
+    .unwrap();
     let (address, stop) = (server.local_addr(), CancellationToken::new());
-    let client = Credentials::client(secret().derive_client());
+    let client = test_cluster::named("client");
     Fixture {
         dirs,
         services,

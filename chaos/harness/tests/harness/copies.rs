@@ -128,6 +128,8 @@ fn start_clone(cluster: &mut HandCluster, kind: &str) -> Result<String> {
     let line = cluster.guide_line(kind)?;
     let line = line.replace("--id 0", "--id=0");
     let line = line.replace("--domain 0", "--domain=0");
+    // The quotes keep the number of host 0.
+    let line = line.replace(&format!("secrets/{kind}0"), &format!("secrets/'{kind}0'"));
     let line = line.replace(&format!("/{kind}0"), &format!("/clone-of-{kind}"));
     cluster.start_line(&line, 3)
 }

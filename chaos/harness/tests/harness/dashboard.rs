@@ -99,6 +99,20 @@ fn a_browser_shows_the_cluster_and_what_becomes_of_it() -> Result<()> {
     shows(&mut browser, "the commands of the operator", &commands)?;
     let (code, _) = eggs_harness::get(cluster.http(), "/health/cluster")?;
     assert_eq!(code, 200);
+    browser.evaluate("document.getElementById('sign-out').click()")?;
+    shows(&mut browser, "the end of the session", &["Sign in"])?;
+    an_operator_manages_tokens(&cluster)
+}
+
+fn an_operator_manages_tokens(cluster: &TestCluster) -> Result<()> {
+    let secret = cluster.dir().join("secret/cluster");
+    let secret = format!("--cluster-secret-file={}", secret.display());
+    let run = |words: &[&str]| cluster.cli(&[&["metrics-token"], words, &[&secret]].concat());
+    assert_eq!(run(&["issue", "graphs"])?.ok()?.trim().len(), 32);
+    assert!(run(&["issue", "graphs"])?.stderr.contains("exists"));
+    assert!(run(&["list"])?.ok()?.contains("graphs"));
+    run(&["revoke", "graphs"])?.ok()?;
+    assert_eq!(run(&["list"])?.ok()?.trim(), "no token");
     Ok(())
 }
 
@@ -156,7 +170,7 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
         &format!("{}.includes('none')", text_of("quota")),
     )?;
     browser.evaluate("document.querySelector('#quota + p input').focus()")?;
-    browser.type_keys("2\t70\t\r")?;
+    browser.type_keys("2\t70\t\t\r")?;
     is(
         browser,
         "a quota",
@@ -236,6 +250,8 @@ fn a_person_signs_in(cluster: &TestCluster, browser: &mut HeadlessBrowser) -> Re
         "403"
     );
     assert_eq!(browser.evaluate(&post("quota?path=/papers", "{}"))?, "403");
+    let inherit = r#"{ "path": "/papers", "change": { "clear": "Snapshot" } }"#;
+    assert_eq!(browser.evaluate(&post("policies", inherit))?, "403");
 
     let code = cluster.cli(&["sign-in", "--cluster-secret-file", &secret])?;
     assert_eq!(browser.evaluate(&sign_in(code.ok()?.trim()))?, "200");

@@ -187,9 +187,7 @@ fn growth_is_refused_and_all_else_goes_on() -> Result<()> {
         small_disks: &DISKS,
         ..ClusterOptions::default()
     })?;
-    cluster
-        .cli(&["policy", "set", "/", "snapshot", "--keep", "1s"])?
-        .ok()?;
+    cluster.operate("policy set / snapshot --keep 1s")?;
     let (load, dir) = (Load::default(), cluster.mount().join("load"));
     let pids = || DISKS.map(|(name, _)| cluster.pid(name).ok());
     let before = pids();

@@ -4,7 +4,7 @@
 use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::shard::{ShardQuery, ShardReply, UnlinkFile};
 use eggs_proto::{Checksum, ExtentBlock, ExtentBody, Name, Time, errno};
-use eggs_rpc::{Credentials, Encryption, IdentityCredential, PeerRole, read_secret};
+use eggs_rpc::{CertifiedKey, Credentials, PeerRole};
 
 /// Far above what it takes on a loaded machine.
 const BOUND: Duration = Duration::from_secs(60);
@@ -26,7 +26,7 @@ const CONTENT: SeededContent = SeededContent {
 #[test]
 fn a_restricted_client_reaches_only_its_directories() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
-        encryption: Some(Encryption::Required),
+        clear_content: true,
         ..ClusterOptions::default()
     })?;
     for dir in ["team/a", "team/b", "ref", "payroll"] {
@@ -247,32 +247,17 @@ async fn read_known(
 
 /// A credential with a correct signature that has expired, and one of another cluster.
 async fn last_month(cluster: &TestCluster, credential: &Path) -> Result<()> {
-    let text = fs::read_to_string(credential)?;
-    let read = IdentityCredential::from_text(&text).context("no credential")?;
-    let valid = read?;
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?;
-    let mut identity = valid.identity.clone();
-    identity.expires = Time(u64::try_from(now.as_millis())? - 30 * 24 * 3600 * 1000);
-    let secret = read_secret(&cluster_secret(cluster))?;
-    let expired = IdentityCredential {
-        secret: secret.derive_identity(&identity),
-        identity: identity.clone(),
-        ..valid.clone()
-    };
-    let refused = connect(cluster, Credentials::restricted(expired))
-        .await
-        .err();
-    let refused = refused.context("an expired credential was accepted")?;
-    ensure!(refused.errno() == errno::EACCES, "{refused}");
-    ensure!(refused.to_string().contains("expired"), "{refused}");
-    // The holder writes another date into the file.
-    identity.expires = valid.identity.expires.plus_ms(1);
-    let forged = IdentityCredential { identity, ..valid };
-    let refused = connect(cluster, Credentials::restricted(forged))
-        .await
-        .err();
-    let refused = refused.context("a changed credential was accepted")?;
-    ensure!(refused.errno() == errno::EACCES, "{refused}");
+    let valid = CertifiedKey::read_file(credential)?.claims().clone();
+    let mut expired = valid.clone();
+    expired.expires = Some(Time(eggs_rpc::clock::wall().0 - 30 * 24 * 3600 * 1000));
+    let expired = CertifiedKey::read_file(&cluster_secret(cluster))?.issue_claims(expired)?;
+    let foreign = CertifiedKey::found_cluster()?.issue_claims(valid)?;
+    for (key, reason) in [(expired, "expired"), (foreign, "another cluster")] {
+        let refused = connect(cluster, key.into()).await.err();
+        let refused = refused.with_context(|| format!("accepted: {reason}"))?;
+        ensure!(refused.errno() == errno::EACCES, "{refused}");
+        ensure!(refused.to_string().contains(reason), "{refused}");
+    }
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 //! own. `make test` runs those that `docs/use/semantics.md` names, `make test-all` all of them.
 
 mod applications;
+mod authority;
 mod background_work;
 mod backup;
 mod busy_machine;

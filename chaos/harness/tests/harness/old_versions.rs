@@ -1,11 +1,14 @@
-//! Removed and replaced files are read and restored with `eggscli`.
+//! Removed and replaced files are read, restored, locked and purged with `eggscli`.
 
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
-use eggs_harness::{ClusterOptions, SeededContent, TestCluster, until};
+use eggs_harness::{ClusterOptions, SeededContent, TestCluster, eventually, until};
+
+const BOUND: Duration = Duration::from_secs(60);
 
 #[test]
 fn undelete_restores_a_file_for_good_and_replaces_only_on_request() -> Result<()> {
@@ -41,13 +44,101 @@ fn undelete_restores_a_file_for_good_and_replaces_only_on_request() -> Result<()
     fs::remove_file(&witness)?;
     cluster.operate("policy set / snapshot --keep 1s")?;
     let is_collected = || cluster.blocks().is_ok_and(|left| left == blocks);
-    until(
-        "old versions are gone",
-        Duration::from_secs(60),
-        is_collected,
-    )?;
+    until("old versions are gone", BOUND, is_collected)?;
     let copy = cluster.scratch()?.join("copy");
     cluster.operate(&format!("get /file {}", copy.display()))?;
     ensure!(fs::read(copy)? == content(1), "the content has changed");
+    only_operators_shorten_retention(&cluster)?;
+    old_versions_fill_a_quota_until_they_are_purged(&cluster)?;
+    a_lock_binds_operators(&cluster)
+}
+
+/// Runs `eggscli` with the client secret.
+fn as_client(cluster: &TestCluster, words: &str) -> Result<String> {
+    cluster.cli(&Vec::from_iter(words.split(' ')))?.ok()
+}
+
+fn ensure_refused(outcome: Result<String>, reason: &str) -> Result<()> {
+    let outcome = outcome.map_err(|error| format!("{error:#}"));
+    let is_refused = outcome.as_ref().is_err_and(|text| text.contains(reason));
+    ensure!(is_refused, "expected '{reason}': {outcome:?}");
+    Ok(())
+}
+
+/// The root keeps old versions for a second by now.
+fn only_operators_shorten_retention(cluster: &TestCluster) -> Result<()> {
+    as_client(cluster, "mkdir -p /long/below")?;
+    as_client(cluster, "policy set /long snapshot --keep 30d")?;
+    as_client(cluster, "mv /file /long/file")?;
+    for words in [
+        "policy set /long snapshot --keep 29d",
+        "policy set /long snapshot --keep forever --versions 9",
+        "policy set /long/below snapshot --keep 1s",
+        "policy clear /long snapshot",
+    ] {
+        ensure_refused(as_client(cluster, words), "only an operator")?;
+    }
+    as_client(cluster, "write /other text")?;
+    for words in [
+        "mv /long/below /out",
+        "ln /long/file /out",
+        "mv --exchange /other /long/file",
+    ] {
+        ensure_refused(as_client(cluster, words), "shorter retention")?;
+    }
+    let moved = fs::rename(
+        cluster.mount().join("long/file"),
+        cluster.mount().join("out"),
+    );
+    assert_eq!(
+        moved.map_err(|error| error.kind()),
+        Err(ErrorKind::CrossesDevices)
+    );
+    cluster.operate("policy set /long snapshot --keep 29d")?;
+    Ok(())
+}
+
+fn old_versions_fill_a_quota_until_they_are_purged(cluster: &TestCluster) -> Result<()> {
+    cluster.operate("rm /long/file")?;
+    cluster.operate("quota set /long --bytes 64K --count-old")?;
+    let write = || as_client(cluster, "write /long/note text");
+    eventually(BOUND, || ensure_refused(write(), "quota"))?;
+    cluster.operate("retention purge /long/file")?; // only lists, or the next one would fail
+    cluster.operate("retention purge /long/file --apply")?;
+    ensure!(cluster.operate("undelete /long/file").is_err());
+    eventually(BOUND, || write().map(drop))
+}
+
+fn a_lock_binds_operators(cluster: &TestCluster) -> Result<()> {
+    let refuses = |words| ensure_refused(cluster.operate(words), "retention lock");
+    cluster.operate("mkdir -p /long/vault/below")?;
+    cluster.operate("write /long/vault/below/probe text")?;
+    cluster.operate("retention lock /long/vault --keep 1h --yes")?;
+    // The shard and the coordinator learn of the lock within seconds.
+    eventually(BOUND, || {
+        cluster.operate("write /long/vault/below/probe text")?;
+        refuses("retention purge /long/vault/below/probe --apply")?;
+        refuses("mv /long/vault/below/probe /long/probe")
+    })?;
+    refuses("mv /long/vault/below /long/out")?;
+    refuses("mv /long/note /long/vault/note")?;
+    refuses("retention lock /long/vault --keep 59m --yes")?;
+    cluster.operate("retention unlock /long/vault")?;
+    refuses("retention unlock /long/vault")?;
+
+    cluster.operate("write /long/vault/below/kept kept")?;
+    for line in ["echo x | tee -a", "echo x | tee"] {
+        let changed = cluster.shell("bash", &format!("{line} long/vault/below/kept"))?;
+        ensure!(!changed.status.success(), "{line}: {changed:?}");
+    }
+    cluster.operate("rm -r /long/vault")?;
+    cluster.operate("rm /long/note")?;
+    cluster.operate("policy set /long snapshot --keep 1s --versions 0")?;
+    eventually(BOUND, || {
+        ensure_refused(cluster.operate("history /long/note"), "it has none")
+    })?;
+    refuses("retention purge /long/vault/below/kept --apply")?;
+    cluster.operate("undelete /long/vault/below/kept")?;
+    assert_eq!(cluster.operate("cat /long/vault/below/kept")?, "kept");
     Ok(())
 }

@@ -22,7 +22,7 @@ const SMALL: ClusterOptions<'static> = ClusterOptions {
     small_disks: &[],
     data: None,
     check_seconds: None,
-    encryption: None,
+    clear_content: false,
 };
 
 #[test]

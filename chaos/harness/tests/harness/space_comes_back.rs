@@ -36,9 +36,7 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
     assert!(!cluster.block_files()?.is_empty());
     let before = cluster.blocks()?.len();
 
-    cluster
-        .cli(&["policy", "set", "/", "snapshot", "--keep", "1h"])?
-        .ok()?;
+    cluster.operate("policy set / snapshot --keep 1h")?;
     fs::remove_dir_all(&tree).context("remove the tree")?;
     assert!(!tree.exists());
     assert_eq!(
@@ -47,9 +45,7 @@ fn removing_a_tree_frees_every_block() -> Result<()> {
         "blocks went although snapshots are kept"
     );
 
-    cluster
-        .cli(&["policy", "set", "/", "snapshot", "--keep", "2s"])?
-        .ok()?;
+    cluster.operate("policy set / snapshot --keep 2s")?;
     until("all blocks are gone", BOUND, || {
         cluster.block_files().is_ok_and(|files| files.is_empty())
     })?;

@@ -4,12 +4,11 @@ use std::fs;
 
 use anyhow::{Context, Result};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster};
-use eggs_rpc::Encryption;
 
 #[test]
 fn a_flipped_bit_in_each_block_file_of_a_domain_is_decoded_away() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
-        encryption: Some(Encryption::Required),
+        clear_content: true,
         ..ClusterOptions::one_replica()
     })?;
     let contents = [(30_000, 1), (700_000, 2), (7_000_000, 3)]

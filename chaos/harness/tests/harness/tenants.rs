@@ -1,6 +1,8 @@
 //! Limits of identities, and the audit log of their changes.
 
 use std::fs;
+use std::os::unix::process::CommandExt as _;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
@@ -146,11 +148,41 @@ fn changes_are_audited(cluster: &TestCluster) -> Result<()> {
         r#"null "unlink" ["/free/watched/b"] null"#,
     ];
     assert_eq!(trail(cluster)?[before..], expected);
+    reads_and_users_are_audited(cluster)
+}
+
+fn reads_and_users_are_audited(cluster: &TestCluster) -> Result<()> {
+    // Only root can act as another user than the mount's.
+    let own = rustix::process::geteuid().as_raw();
+    let user = if own == 0 { 1234 } else { own };
+    cluster.shell("sh", "chmod 777 free/watched")?.ok()?;
+    let dir = fs::File::open(cluster.mount().join("free/watched"))?;
+    // That user may not search the directories above the mount.
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "echo x > /proc/self/fd/0/c"]);
+    ensure!(shell.stdin(dir).uid(user).status()?.success());
+    cluster.cli(&["write", "/free/unwatched", "x"])?.ok()?;
+    let watched = cluster.operate("audit watch --reads /free/watched")?;
+    ensure!(watched == "/free/watched  (with reads)\n");
+    let lines = || fields_of_trail(cluster, &["uid", "change", "paths"]);
+    let read = format!(r#"{own} "read" ["/free/watched/c"]"#);
+    until("the shard logs a read", BOUND, || {
+        let _ = ["/free/watched/c", "/free/unwatched"].map(|path| cluster.cli(&["cat", path]));
+        lines().is_ok_and(|lines| lines.contains(&read))
+    })?;
+    let lines = lines()?;
+    let wrote = |uid| lines.contains(&format!(r#"{uid} "write" ["/free/watched/c"]"#));
+    ensure!(wrote(user) && !wrote(0), "{lines:?}");
+    ensure!(!lines.concat().contains("unwatched"), "{lines:?}");
     Ok(())
 }
 
 /// The changes in the logs, without repeated requests.
 fn trail(cluster: &TestCluster) -> Result<Vec<String>> {
+    fields_of_trail(cluster, &["identity", "change", "paths", "refusal"])
+}
+
+fn fields_of_trail(cluster: &TestCluster, fields: &[&str]) -> Result<Vec<String>> {
     let logs = cluster.scratch()?.join("logs");
     let log = |name| fs::read(cluster.dir().join("log").join(name));
     fs::write(&logs, [log("cdc0.log")?, log("shard0.log")?].concat())?;
@@ -161,9 +193,8 @@ fn trail(cluster: &TestCluster) -> Result<Vec<String>> {
         .output()?;
     let changes: Vec<Value> = serde_json::from_slice(&shown.stdout)?;
     let line = |change: &Value| {
-        ["identity", "change", "paths", "refusal"]
-            .map(|field| change[field].to_string())
-            .join(" ")
+        let values = fields.iter().map(|field| change[*field].to_string());
+        values.collect::<Vec<_>>().join(" ")
     };
     let mut lines: Vec<String> = changes.iter().map(line).collect();
     lines.dedup();

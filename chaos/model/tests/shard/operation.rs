@@ -204,6 +204,7 @@ fn policy(number: u8) -> Policy {
         0 => Policy::Snapshot(SnapshotPolicy {
             keep_ms: Some(u64::from(number)),
             keep_versions: None,
+            versioned: false,
         }),
         1 => Policy::Stripe(StripePolicy {
             stripe_bytes: 4096 * u32::from(number % 4),

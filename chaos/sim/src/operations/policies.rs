@@ -48,6 +48,7 @@ impl Act {
             PolicyKind::Snapshot => Policy::Snapshot(SnapshotPolicy {
                 keep_ms: Some(keep_ms * random.between(1, 5)),
                 keep_versions: versions.then(|| random.below(3) as u32),
+                versioned: false,
             }),
             PolicyKind::Extent => Policy::Extent(ExtentPolicy {
                 rows: rows(random.below(3), fails),

@@ -117,6 +117,7 @@ impl World {
             | RegistryCommand::NoteSchemes { .. }
             | RegistryCommand::ReplaceSchemes { .. }
             | RegistryCommand::NoteData(_)
+            | RegistryCommand::ChangeGrants(_)
             | RegistryCommand::NoteMetricsAddress { .. }
             | RegistryCommand::Describe { .. }
             | RegistryCommand::NoteActivity(_)
@@ -125,6 +126,7 @@ impl World {
             | RegistryCommand::RaiseLevel { .. }
             | RegistryCommand::NameSuccessor { .. }
             | RegistryCommand::IssueIdentity(_)
+            | RegistryCommand::ChangeCertificates(_)
             | RegistryCommand::RenewIdentity { .. }
             | RegistryCommand::ChangeSetting(_)
             | RegistryCommand::RevokeIdentity { .. }

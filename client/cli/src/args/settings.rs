@@ -10,6 +10,7 @@ use eggs_proto::work::WorkKind;
 use crate::format::size::{parse_count, parse_size};
 use crate::format::time::parse_span;
 
+/// The option of verbs that need the cluster secret.
 #[derive(Clone, Debug, Args)]
 pub struct OperatorSecret {
     /// File with the cluster secret (secret/cluster in the directory of eggsrun).
@@ -105,6 +106,9 @@ pub enum AuditVerb {
     Watch {
         /// The directory.
         path: OsString,
+        /// Also log which clients read files and list directories.
+        #[arg(long)]
+        reads: bool,
         /// Only operators may do this.
         #[command(flatten)]
         secret: OperatorSecret,

@@ -47,9 +47,13 @@ fn help_mentions_every_verb() {
         "clock",
         "upgrade",
         "sign-in",
+        "metrics-token",
         "identity",
         "secret",
         "copy_into",
+        "kernel",
+        "retention",
+        "authority",
     ];
     for verb in verbs {
         let listed = help
@@ -176,7 +180,7 @@ fn policies_parse() {
     let CliVerb::Policy(PolicyVerb::Set { policy, .. }) = args.verb else {
         panic!("{:?}", args.verb)
     };
-    let PolicyValue::Snapshot { keep, versions } = policy else {
+    let PolicyValue::Snapshot { keep, versions, .. } = policy else {
         panic!("{policy:?}")
     };
     assert_eq!((keep, versions), (RetentionTime(Some(10_000)), Some(3)));

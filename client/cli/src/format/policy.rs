@@ -94,10 +94,13 @@ pub fn parse_age(text: &str) -> Result<RetentionTime, String> {
 pub(crate) fn policy_of(value: PolicyValue) -> Result<Policy, String> {
     let narrow = |size: u64| u32::try_from(size).map_err(|_| format!("{size} bytes are too many"));
     let policy = match value {
-        PolicyValue::Snapshot { keep, versions } => Policy::Snapshot(eggs_proto::SnapshotPolicy {
-            keep_ms: keep.0,
-            keep_versions: versions,
-        }),
+        PolicyValue::Snapshot { keep, versions, .. } => {
+            Policy::Snapshot(eggs_proto::SnapshotPolicy {
+                keep_ms: keep.0,
+                keep_versions: versions,
+                versioned: false,
+            })
+        }
         PolicyValue::Extent { rows } => Policy::Extent(ExtentPolicy { rows: rows.0 }),
         PolicyValue::Class { flash_max } => Policy::Class(eggs_proto::ClassPolicy {
             flash_bytes_max: flash_max,
@@ -129,10 +132,11 @@ pub(crate) fn show(policy: &Policy) -> (&'static str, String) {
             let versions = policy
                 .keep_versions
                 .map(|n| format!(", at most {n} versions"));
-            (
-                "snapshot",
-                format!("keep {keep}{}", versions.unwrap_or_default()),
-            )
+            let mut text = format!("keep {keep}{}", versions.unwrap_or_default());
+            if policy.versioned {
+                text += ", S3 versions until they are deleted";
+            }
+            ("snapshot", text)
         }
         Policy::Extent(policy) => {
             let rows = policy.rows.iter();

@@ -1,10 +1,10 @@
-//! `audit watch|unwatch|list|show`: which client changed what.
+//! `audit watch|unwatch|list|show`: which client changed or read what.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::BufRead as _;
 
 use eggs_proto::InodeId;
-use eggs_proto::settings::SettingChange;
+use eggs_proto::settings::{AuditScope, SettingChange};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -21,12 +21,17 @@ pub(crate) async fn run(context: &VerbContext, verb: AuditVerb) -> Result<ExitSt
     let change = match verb {
         AuditVerb::Show => return show_changes(context).await,
         AuditVerb::List { .. } => None,
-        AuditVerb::Watch { path, .. } => Some(SettingChange::Watch(
+        AuditVerb::Watch { path, reads, .. } => Some(SettingChange::Watch(
             context.directory(&path, "watch").await?.inode,
+            if reads {
+                AuditScope::Reads
+            } else {
+                AuditScope::Changes
+            },
         )),
         AuditVerb::Unwatch { path, .. } => {
             let all = watched(context).await?;
-            let dir = match all.iter().find(|(_, shown)| **shown == show(&path)) {
+            let dir = match all.iter().find(|(_, shown)| shown.path == show(&path)) {
                 Some((dir, _)) => *dir,
                 None => context.directory(&path, "unwatch").await?.inode,
             };
@@ -42,24 +47,45 @@ pub(crate) async fn run(context: &VerbContext, verb: AuditVerb) -> Result<ExitSt
         changed
             .map_err(|error| VerbFailure::remote("change", "the watched directories", &error))?;
     }
-    let mut all: Vec<String> = watched(context).await?.into_values().collect();
+    let mut all: Vec<_> = watched(context).await?.into_values().collect();
     all.sort();
     let mut output = VerbOutput::new();
     match context.format {
         OutputFormat::Json => output.json(&json!(all))?,
         OutputFormat::Text if all.is_empty() => output.line("no directory is watched")?,
-        OutputFormat::Text => output.lines(&all)?,
+        OutputFormat::Text => all.iter().try_for_each(|dir| output.line(dir.text()))?,
     }
     output.finish()?;
     Ok(ExitStatus::Fine)
 }
 
-async fn watched(context: &VerbContext) -> Result<BTreeMap<InodeId, String>, VerbFailure> {
-    paths(context, settings(&context.client).await?.audited).await
+#[derive(PartialEq, Eq, PartialOrd, Ord, Serialize)]
+struct WatchedDirectory {
+    path: String,
+    reads: bool,
+}
+
+impl WatchedDirectory {
+    fn text(&self) -> String {
+        let scope = if self.reads { "  (with reads)" } else { "" };
+        format!("{}{scope}", self.path)
+    }
+}
+
+async fn watched(
+    context: &VerbContext,
+) -> Result<BTreeMap<InodeId, WatchedDirectory>, VerbFailure> {
+    let audited = settings(&context.client).await?.audited;
+    let paths = paths(context, audited.keys().copied().collect()).await?;
+    let described = paths.into_iter().map(|(dir, path)| {
+        let reads = audited[&dir] == AuditScope::Reads;
+        (dir, WatchedDirectory { path, reads })
+    });
+    Ok(described.collect())
 }
 
 /// The present paths of directories. A removed one is `inode:NUMBER`.
-async fn paths(
+pub(super) async fn paths(
     context: &VerbContext,
     dirs: BTreeSet<InodeId>,
 ) -> Result<BTreeMap<InodeId, String>, VerbFailure> {
@@ -73,14 +99,16 @@ async fn paths(
     Ok(dirs.into_iter().map(path).collect())
 }
 
-/// A line of a server about a change.
+/// A line of a server about a change or a read.
 #[derive(Debug, Serialize, Deserialize)]
 struct LoggedChange {
     #[serde(default)]
     time: String,
-    /// Retries of a request have the same id.
-    id: String,
+    /// Retries of a request have the same id. A read has none.
+    id: Option<String>,
     identity: Option<String>,
+    /// As the client asserts it.
+    uid: Option<u32>,
     peer: String,
     program: String,
     change: String,
@@ -140,8 +168,9 @@ impl LoggedChange {
             .as_ref()
             .map(|why| format!("  (refused: {why})"))
             .unwrap_or_default();
+        let uid = self.uid.map_or("-".to_owned(), |uid| uid.to_string());
         // Clients choose names, and must not forge lines with them.
-        format!("{time}  {identity}  {peer}  {program}  {change} {paths}{refusal}")
+        format!("{time}  {identity}  uid={uid}  {peer}  {program}  {change} {paths}{refusal}")
             .replace(char::is_control, "?")
     }
 }

@@ -7,15 +7,18 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use eggs_client::{Client, ClientError, FollowLast};
+use eggs_proto::authority::CertificateChange;
+use eggs_proto::credential::{CertificateHolder, IdentityGrant};
 use eggs_proto::registry::RegistryRequest;
 use eggs_proto::settings::{ClusterSettings, RateLimits, SettingChange};
 use eggs_proto::{
     AccessRight, ClientIdentity, Feature, FileTime, IdentityRoot, InodeId, IssuedIdentity, Refusal,
     RenewalRule, Time,
 };
-use eggs_rpc::{ExistingFile, IdentityCredential, read_secret};
+use eggs_rpc::ExistingFile;
 use serde_json::json;
 
+use super::authority::{CertificateState, fetch_certificates};
 use crate::args::{IdentityVerb, LimitArguments};
 use crate::context::show;
 use crate::failure::{ExitStatus, VerbFailure};
@@ -31,7 +34,6 @@ pub(crate) async fn run(
     format: OutputFormat,
     verb: &IdentityVerb,
 ) -> Result<ExitStatus, VerbFailure> {
-    let secret_file = verb.cluster_secret_file();
     match verb {
         IdentityVerb::Issue {
             name,
@@ -84,13 +86,7 @@ pub(crate) async fn run(
                 super::policy::check_level(client, &Feature::IDENTITY_GROUPS)?;
             }
             refuse_useless_roots(client, &identity).await?;
-            issue(
-                client,
-                identity,
-                names,
-                (secret_file, file, ExistingFile::Refuse),
-            )
-            .await?;
+            issue(client, identity, names, file, ExistingFile::Refuse).await?;
             said(format, file, name)
         }
         IdentityVerb::Renew {
@@ -111,13 +107,7 @@ pub(crate) async fn run(
                 expires: expiry(*days),
                 ..known.identity
             };
-            issue(
-                client,
-                identity,
-                names,
-                (secret_file, file, ExistingFile::Replace),
-            )
-            .await?;
+            issue(client, identity, names, file, ExistingFile::Replace).await?;
             said(format, file, name)
         }
         IdentityVerb::Revoke { name, .. } => {
@@ -264,15 +254,14 @@ async fn directory(client: &Client, path: &OsStr) -> Result<InodeId, VerbFailure
     Err(VerbFailure::remote(doing, show(path), &error))
 }
 
-/// Lets the registry note the identity, derives its secret, and writes the credential.
+/// Lets the registry note the identity, signs its certificate, and writes the credential.
 async fn issue(
     client: &Client,
     identity: ClientIdentity,
     root_names: Vec<String>,
-    (secret_file, file, existing): (&Path, &Path, ExistingFile),
+    file: &Path,
+    existing: ExistingFile,
 ) -> Result<(), VerbFailure> {
-    let secret = read_secret(secret_file)
-        .map_err(|error| VerbFailure::new(ExitStatus::Failed, error.to_string()))?;
     if existing == ExistingFile::Refuse && file.exists() {
         let error = io::ErrorKind::AlreadyExists.into();
         return Err(VerbFailure::local("write", file.display(), &error));
@@ -284,13 +273,27 @@ async fn issue(
         .registry(request)
         .await
         .map_err(|error| remote("issue a credential of", &name, &error))?;
-    let credential = IdentityCredential {
-        secret: secret.derive_identity(&identity),
+    let holder = CertificateHolder::Identity(IdentityGrant {
         identity,
         root_names,
-    };
+    });
+    let credential = client
+        .cluster()
+        .rpc()
+        .credentials()
+        .current()
+        .issue(holder)?;
+    // A replacement of the authority must also wait for a credential that was never used.
+    let (id, change) = (
+        client.next_request_id(),
+        CertificateChange::Note(credential.claims().into()),
+    );
+    let noted = client
+        .registry::<()>(RegistryRequest::ChangeCertificates { id, change })
+        .await;
+    noted.map_err(|error| remote("issue a credential of", &name, &error))?;
     credential
-        .write(file, existing)
+        .write_file(file, existing)
         .map_err(|error| VerbFailure::local("write", file.display(), &error))
 }
 
@@ -323,13 +326,15 @@ async fn print(
             AccessRight::Write => path.into_owned(),
         }
     };
+    let certificates = fetch_certificates(client).await?;
     let state = |known: &IssuedIdentity| {
-        if known.is_revoked() {
-            "revoked"
-        } else if known.identity.expires <= expiry(0) {
-            "expired"
-        } else {
-            "valid"
+        let name = CertificateHolder::name_of_identity(&known.identity.name);
+        let found = certificates.binary_search_by_key(&&name, |(certificate, _)| &certificate.name);
+        match found {
+            _ if known.is_revoked() => CertificateState::Revoked.name(),
+            Ok(at) => certificates[at].1.name(),
+            // It has not connected since a restore, so its authority is unknown.
+            Err(_) => "unseen",
         }
     };
     let mut output = VerbOutput::new();

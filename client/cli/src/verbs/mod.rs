@@ -1,11 +1,13 @@
 //! One verb per file.
 
 mod audit;
+mod authority;
 mod cat;
 mod clock;
 mod convert;
 mod cp;
 mod damaged;
+mod dashboard;
 mod disk;
 mod drain;
 mod du;
@@ -22,13 +24,14 @@ mod mkdir;
 mod mv;
 mod policy;
 mod policy_list;
+mod purge;
 mod put;
 mod put_tree;
 mod quota;
+mod retention;
 mod rm;
 mod scrub;
 mod secret;
-mod sign_in;
 mod snapshots;
 mod stat;
 mod status;
@@ -55,6 +58,8 @@ use crate::meta::recover::{self, ChangeIntent};
 use crate::meta::{self, MetaVerb};
 use crate::output::OutputFormat;
 use crate::request_trace::CommandTrace;
+pub(crate) use authority::AuthorityVerb;
+pub(crate) use secret::SecretVerb;
 
 /// Longest wait for data that is being written to the disk cache.
 const CACHE_SETTLES: Duration = Duration::from_secs(1);
@@ -67,10 +72,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitStatus, VerbFailure> {
         OutputFormat::Text
     };
     if let CliVerb::Secret(verb) = &args.verb {
-        return secret::run(format, verb); // before there is a cluster
+        return secret::run(&args, format, verb).await; // before there is a cluster
     }
-    if let CliVerb::SignIn { dashboard, .. } = &args.verb {
-        return sign_in::run(&args, format, dashboard.as_deref()); // needs a secret only
+    if let CliVerb::Kernel(verb) = &args.verb {
+        return Box::pin(crate::kernel::run(&args, format, verb)).await;
     }
     let (trace, request) = CommandTrace::begin(args.trace);
     let (began, mut map) = (Instant::now(), Arc::default());
@@ -200,10 +205,13 @@ async fn act(context: &VerbContext, verb: CliVerb) -> Result<ExitStatus, VerbFai
             path,
         } => ln::run(context, &target, &path, symbolic).await,
         CliVerb::Policy(verb) => policy::run(context, verb).await,
+        CliVerb::SignIn(arguments) => dashboard::print_code(context, arguments).await,
+        CliVerb::MetricsToken(verb) => dashboard::manage_tokens(context, verb).await,
+        CliVerb::Retention(verb) => retention::run(context, verb).await,
         CliVerb::Quota(verb) => quota::run(context, verb).await,
         // Not reached: see above.
-        CliVerb::Secret(verb) => secret::run(context.format, &verb),
-        CliVerb::SignIn { .. } | CliVerb::Identity(_) => Ok(ExitStatus::Fine),
+        CliVerb::Kernel(_) | CliVerb::Secret(_) | CliVerb::Identity(_) => Ok(ExitStatus::Fine),
+        CliVerb::Authority(verb) => authority::run(&context.client, context.format, &verb).await,
         CliVerb::Xattr(verb) => xattr::run(context, verb).await,
         CliVerb::Snapshots { path } => snapshots::run(context, &path).await,
         CliVerb::History { path } => history::run(context, &path).await,

@@ -29,7 +29,7 @@ pub(crate) async fn run(
             let set = context.client.set_policy(dir.inode, policy).await;
             set.map_err(|error| VerbFailure::remote("set a policy of", show(&path), &error))?;
         }
-        PolicyVerb::Clear { path, kind } => {
+        PolicyVerb::Clear { path, kind, .. } => {
             check_kind(context, kind.into())?;
             let dir = context.directory(&path, "clear a policy of").await?;
             let cleared = context.client.clear_policy(dir.inode, kind.into()).await;

@@ -21,11 +21,16 @@ const IN_FLIGHT: usize = 16;
 pub(crate) async fn run(context: &VerbContext, verb: QuotaVerb) -> Result<ExitStatus, VerbFailure> {
     match verb {
         QuotaVerb::Set {
-            path, bytes, files, ..
+            path,
+            bytes,
+            files,
+            count_old,
+            ..
         } => {
             let limits = QuotaLimits {
                 bytes_max: bytes,
                 files_max: files,
+                counts_old: count_old,
             };
             change(context, &path, Some(limits)).await?;
         }
@@ -84,11 +89,11 @@ async fn clear_removed(context: &VerbContext) -> Result<(), ClientError> {
 async fn all(context: &VerbContext) -> Result<Vec<QuotaUse>, ClientError> {
     let map = context.client.refresh_map().await?;
     let used = stream::iter(map.quotas.clone()).map(|quota| async move {
-        let used = match context.client.tree(quota.dir).await {
+        let totals = match context.client.tree(quota.dir).await {
             Err(error) if error.is_not_found() => Default::default(), // it was removed
-            totals => totals?.current,
+            totals => totals?,
         };
-        Ok(QuotaUse { quota, used })
+        Ok(QuotaUse::new(quota, totals))
     });
     used.buffered(IN_FLIGHT).try_collect().await
 }
@@ -142,6 +147,7 @@ fn as_json(quota: &QuotaUse, paths: &DirectoryPaths) -> Value {
     let QuotaLimits {
         bytes_max,
         files_max,
+        counts_old,
     } = quota.quota.limits;
     json!({
         "path": path_of(quota.quota.dir, paths),
@@ -150,6 +156,7 @@ fn as_json(quota: &QuotaUse, paths: &DirectoryPaths) -> Value {
         "bytes_max": bytes_max,
         "files": used.files,
         "files_max": files_max,
+        "counts_old": counts_old,
     })
 }
 
@@ -175,8 +182,12 @@ fn as_lines(quotas: &[QuotaUse], paths: &DirectoryPaths) -> Vec<String> {
         let limits = quota.quota.limits;
         let limit = |limit: Option<u64>, text: fn(u64) -> String| limit.map_or("-".into(), text);
         let path = path_of(quota.quota.dir, paths);
+        let mut path = path.unwrap_or_else(|| format!("{} (removed)", quota.quota.dir));
+        if limits.counts_old {
+            path += " (with old versions)";
+        }
         vec![
-            path.unwrap_or_else(|| format!("{} (removed)", quota.quota.dir)),
+            path,
             show_size(narrow(used.bytes)),
             limit(limits.bytes_max, show_size),
             percent(used.bytes, limits.bytes_max),
@@ -218,6 +229,7 @@ mod tests {
                 limits: QuotaLimits {
                     bytes_max,
                     files_max,
+                    counts_old: false,
                 },
             },
             used: TreeSums {

@@ -1,110 +1,194 @@
-//! `secret`: makes files with the secrets of a cluster. It contacts no server, and prints no
-//! secret.
+//! `secret`: makes and shows secret files. Only `join` contacts a server, and no verb prints a key.
 
-use std::fs::{File, OpenOptions};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::fs::DirBuilder;
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use eggs_proto::hello::Secret;
-use eggs_rpc::CredentialsError;
+use clap::Subcommand;
+use eggs_cluster::{ClusterClient, GroupError};
+use eggs_proto::credential::{BadHolderName, CertificateHolder};
+use eggs_proto::{FileTime, Refusal, Time};
+use eggs_rpc::{CertifiedKey, ClientLimits, ExistingFile};
 use serde_json::json;
 
-use crate::args::SecretVerb;
+use crate::access::addresses;
+use crate::args::Args;
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::output::{OutputFormat, VerbOutput};
+use crate::format::time;
+use crate::output::{OutputFormat, print_report};
 
-pub(crate) fn run(format: OutputFormat, verb: &SecretVerb) -> Result<ExitStatus, VerbFailure> {
-    match verb {
-        SecretVerb::New { file } => {
-            let mut bytes = [0; 32];
-            getrandom::fill(&mut bytes).map_err(|error| {
-                let sentence = format!("cannot get random bytes from the kernel: {error}");
-                VerbFailure::new(ExitStatus::Failed, sentence)
-            })?;
-            write(file, &Secret::new(bytes))?;
-            let what = "servers of a new cluster prove themselves with it";
-            said(format, file, what)
-        }
+/// What to do with secret files.
+#[derive(Debug, Subcommand)]
+pub enum SecretVerb {
+    /// Make the cluster secret of a new cluster: the operator's credential, which issues all
+    /// others. Keep it off the storage hosts. It does not encrypt the disks; LUKS does.
+    New {
+        /// A file that does not exist; for its owner alone.
+        file: PathBuf,
+    },
+    /// Make the client secret with the name `client`. It opens all files.
+    Client {
+        /// The file with the cluster secret.
+        cluster: PathBuf,
+        /// A file that does not exist; for its owner alone.
+        file: PathBuf,
+    },
+    /// Make credentials without a running cluster, such as those of its first processes.
+    Issue {
+        /// The file with the cluster secret, or with the credential of a registry process.
+        cluster: PathBuf,
+        /// The directory for the new files. Each gets the name of its holder.
+        dir: PathBuf,
+        /// Processes such as shuckle0, shard0, cdc0, blocks0 or gc0; client secrets such as
+        /// client-host7; or `operator` for another cluster secret.
+        #[arg(required = true, value_parser = parse_name)]
+        names: Vec<CertificateHolder>,
+    },
+    /// Make keys on this host, and let the cluster certify them. The token works once.
+    Join {
+        /// The file that `eggscli authority invite` has written.
+        token: PathBuf,
+        /// The directory for the new files. Each gets the name of its holder.
+        dir: PathBuf,
+    },
+    /// Show the name, role and expiry in a secret file.
+    Show {
+        /// The file.
+        file: PathBuf,
+    },
+}
+
+fn parse_name(text: &str) -> Result<CertificateHolder, BadHolderName> {
+    match text {
+        "operator" => Ok(CertificateHolder::Operator),
+        other => other.parse(),
+    }
+}
+
+pub(crate) async fn run(
+    args: &Args,
+    format: OutputFormat,
+    verb: &SecretVerb,
+) -> Result<ExitStatus, VerbFailure> {
+    let made = match verb {
+        SecretVerb::New { file } => vec![(file.clone(), CertifiedKey::found_cluster()?)],
         SecretVerb::Client { cluster, file } => {
-            write(file, &read(cluster)?.derive_client())?;
-            said(format, file, "clients prove themselves with it")
+            let holder = CertificateHolder::Client("client".into());
+            vec![(
+                file.clone(),
+                CertifiedKey::read_file(cluster)?.issue(holder)?,
+            )]
         }
+        SecretVerb::Issue {
+            cluster,
+            dir,
+            names,
+        } => {
+            let authority = CertifiedKey::read_file(cluster)?;
+            let keys = names.iter().map(|name| authority.issue(name.clone()));
+            let keys: Vec<_> = keys.collect::<Result<_, _>>()?;
+            prepare_files(dir, names)?.into_iter().zip(keys).collect()
+        }
+        SecretVerb::Join { token, dir } => join_cluster(args, token, dir).await?,
+        SecretVerb::Show { file } => {
+            return show_files(format, &[(file.clone(), CertifiedKey::read_file(file)?)]);
+        }
+    };
+    write_files(format, &made)
+}
+
+async fn join_cluster(
+    args: &Args,
+    file: &Path,
+    dir: &Path,
+) -> Result<Vec<(PathBuf, CertifiedKey)>, VerbFailure> {
+    let refused = |why| {
+        let sentence = format!(
+            "{} {why}; `eggscli authority invite` makes a new token",
+            file.display()
+        );
+        VerbFailure::new(ExitStatus::Failed, sentence)
+    };
+    let key = CertifiedKey::read_file(file)?;
+    let CertificateHolder::Token(token) = &key.claims().holder else {
+        return Err(refused("is no join token"));
+    };
+    let names: Result<Vec<_>, _> = token.names.iter().map(|name| name.parse()).collect();
+    // A directory that cannot take the files must not use up the token.
+    let files = prepare_files(dir, &names.map_err(|_| refused("is damaged"))?)?;
+    let rpc = eggs_rpc::Client::new(key.into(), "eggscli", ClientLimits::default());
+    let cluster = ClusterClient::new(rpc, addresses(&args.registry)?);
+    match cluster
+        .join(files.len(), Duration::from_secs(args.timeout))
+        .await
+    {
+        Ok(keys) => Ok(files.into_iter().zip(keys).collect()),
+        Err(GroupError::Refused(Refusal::Exists)) => {
+            Err(refused("was used before (if not by you, revoke its names)"))
+        }
+        Err(GroupError::Refused(Refusal::Expired)) => Err(refused("has a name that was revoked")),
+        Err(error) => Err(VerbFailure::remote("join", "the cluster", &error.into())),
     }
 }
 
-/// Never replaces a file: without its secret, a cluster is lost.
-fn write(path: &Path, secret: &Secret) -> Result<(), VerbFailure> {
-    let failed = |error: io::Error| VerbFailure::local("write", path.display(), &error);
-    let mut options = OpenOptions::new();
-    let options = options.create_new(true).write(true).mode(0o600);
-    let mut file = options.open(path).map_err(failed)?;
-    file.write_all(secret.to_hex().as_bytes()).map_err(failed)?;
-    file.sync_all().map_err(failed)?;
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-    let dir = File::open(dir.unwrap_or(Path::new(".")));
-    dir.and_then(|dir| dir.sync_all()).map_err(failed)
+/// Returns the path for each name, once it has seen that it can create them all.
+fn prepare_files(dir: &Path, names: &[CertificateHolder]) -> Result<Vec<PathBuf>, VerbFailure> {
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    created.map_err(|error| VerbFailure::local("create", dir.display(), &error))?;
+    let files: Vec<PathBuf> = names
+        .iter()
+        .map(|name| dir.join(name.to_string()))
+        .collect();
+    for file in &files {
+        let tried = std::fs::File::create_new(file).and_then(|_| std::fs::remove_file(file));
+        tried.map_err(|error| not_written(file, &error))?;
+    }
+    Ok(files)
 }
 
-fn read(path: &Path) -> Result<Secret, VerbFailure> {
-    let failed = |error: CredentialsError| VerbFailure::new(ExitStatus::Failed, error.to_string());
-    eggs_rpc::read_secret(path).map_err(failed)
+fn not_written(file: &Path, error: &io::Error) -> VerbFailure {
+    VerbFailure::local("write", file.display(), error)
 }
 
-fn said(format: OutputFormat, file: &Path, what: &str) -> Result<ExitStatus, VerbFailure> {
-    let mut output = VerbOutput::new();
-    let file = file.display().to_string();
-    match format {
-        OutputFormat::Text => output.line(format!("{file}: {what}"))?,
-        OutputFormat::Json => output.json(&json!({ "file": file }))?,
+/// Writes new secret files, and shows them. It never replaces a file.
+pub(super) fn write_files(
+    format: OutputFormat,
+    made: &[(PathBuf, CertifiedKey)],
+) -> Result<ExitStatus, VerbFailure> {
+    for (file, key) in made {
+        key.write_file(file, ExistingFile::Refuse)
+            .map_err(|error| not_written(file, &error))?;
     }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
+    show_files(format, made)
 }
 
-#[cfg(test)]
-mod tests {
-    use std::fs;
-    use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
-    use std::path::PathBuf;
+fn show_files(
+    format: OutputFormat,
+    files: &[(PathBuf, CertifiedKey)],
+) -> Result<ExitStatus, VerbFailure> {
+    let describe = |(file, key): &(PathBuf, CertifiedKey)| {
+        let (file, claims) = (file.display().to_string(), key.claims());
+        let (name, role) = (claims.holder.to_string(), claims.holder.role_name());
+        let (cluster, authority) = (
+            format!("{:016x}", key.trust().cluster),
+            claims.serial.generation,
+        );
+        let expires = show_expiry(claims.expires);
+        let line = format!(
+            "{file}: {name} ({role}), authority {authority} of cluster {cluster}, expires {expires}"
+        );
+        let json = json!({
+            "file": file, "name": name, "role": role, "cluster": cluster,
+            "authority": authority, "expires_ms": claims.expires,
+        });
+        (line, json)
+    };
+    let (lines, json): (Vec<_>, Vec<_>) = files.iter().map(describe).unzip();
+    print_report(format, &lines, &json.into())
+}
 
-    use super::*;
-
-    fn make(verb: &SecretVerb) -> Result<ExitStatus, VerbFailure> {
-        run(OutputFormat::Json, verb)
-    }
-
-    #[test]
-    fn a_client_secret_follows_from_the_cluster_secret_and_nothing_is_overwritten() {
-        let dir = tempfile::tempdir().unwrap();
-        let at = |name: &str| -> PathBuf { dir.path().join(name) };
-        let new = SecretVerb::New {
-            file: at("cluster"),
-        };
-        assert_eq!(make(&new), Ok(ExitStatus::Fine));
-        let text = fs::read_to_string(at("cluster")).unwrap();
-        assert_eq!(fs::metadata(at("cluster")).unwrap().mode() & 0o777, 0o600);
-        assert!(make(&new).is_err());
-        assert_eq!(fs::read_to_string(at("cluster")).unwrap(), text);
-
-        let client = |from: &str, to: &str| {
-            make(&SecretVerb::Client {
-                cluster: at(from),
-                file: at(to),
-            })
-        };
-        assert_eq!(client("cluster", "client"), Ok(ExitStatus::Fine));
-        let derived = Secret::from_hex(&text).unwrap().derive_client();
-        assert_eq!(fs::read_to_string(at("client")).unwrap(), derived.to_hex());
-        assert!(client("nothing", "other").is_err());
-        fs::write(at("nonsense"), "x").unwrap();
-        fs::set_permissions(at("nonsense"), fs::Permissions::from_mode(0o600)).unwrap();
-        assert!(client("nonsense", "other").is_err());
-        fs::set_permissions(at("cluster"), fs::Permissions::from_mode(0o644)).unwrap();
-        let Err(VerbFailure::Said { sentence, .. }) = client("cluster", "other") else {
-            panic!("a secret that others may read was taken");
-        };
-        assert!(sentence.contains("chmod 600"), "{sentence}");
-        assert!(!at("other").exists());
-    }
+pub(super) fn show_expiry(expires: Option<Time>) -> String {
+    expires.map_or("never".into(), |at| time::show(FileTime::from(at)))
 }

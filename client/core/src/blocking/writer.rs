@@ -25,6 +25,7 @@ pub enum OpenMode {
     New,
     /// Append to it, beside other writers. It keeps its inode. The bytes arrive in one piece when
     /// the writer is published, or after each 16 MiB. Those of one call are never split.
+    /// Fails with `Changed` if the file was replaced or removed meanwhile.
     Append,
 }
 
@@ -57,6 +58,10 @@ impl GrowingFile {
     async fn send(&mut self) -> Result<InodeId, ClientError> {
         let (client, Place { dir, name, old }) = (&self.client, &mut self.place);
         let file = match old {
+            // The shard would append to the old version, where no reader looks for the bytes.
+            Some(old) if client.stat(old.inode).await?.links == 0 => {
+                return Err(Refusal::Changed.into());
+            }
             Some(old) => old.inode,
             None => {
                 let mut empty = client.create(*dir, self.attributes, "");

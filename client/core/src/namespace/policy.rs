@@ -61,6 +61,8 @@ impl Client {
     }
 
     /// Sets a policy for a directory and everything below it. Existing files keep their layout.
+    ///
+    /// A shorter retention of old versions needs the credentials of a server.
     pub async fn set_policy(&self, dir: InodeId, policy: Policy) -> Result<(), ClientError> {
         let change = SetPolicy { dir, policy };
         self.change_policy(dir, change).await

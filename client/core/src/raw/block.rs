@@ -1,12 +1,11 @@
 //! Requests to a block service.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{BlockId, BlockServiceId, Checksum, MessageKind, decode, encode};
-use eggs_rpc::{Payload, RpcError};
+use eggs_rpc::{Payload, RpcError, Target};
 use eggs_trace::fallible_step;
 
 use super::BLOCK_ATTEMPT;
@@ -39,11 +38,11 @@ impl Inner {
         timeout: Duration,
     ) -> Result<(BlockReply, Bytes), ClientError> {
         let asking = async {
-            let address = self.address_of(service)?;
+            let target = self.target_of(service)?;
             let body = Bytes::from(encode(request));
             let rpc = self.cluster.rpc();
             let reply = rpc
-                .call(address, MessageKind::Block, timeout, body, payload)
+                .call(target, MessageKind::Block, timeout, body, payload)
                 .await
                 .map_err(|error| self.record_failure(service, &error))?;
             let answer = self.decode_reply(service, &reply.body)?;
@@ -61,11 +60,11 @@ impl Inner {
         timeout: Duration,
     ) -> Result<(BlockReply, Option<Vec<BytesMut>>), ClientError> {
         let asking = async {
-            let address = self.address_of(service)?;
+            let target = self.target_of(service)?;
             let body = Bytes::from(encode(request));
             let rpc = self.cluster.rpc();
             let filled = rpc
-                .call_into(address, MessageKind::Block, timeout, body, parts)
+                .call_into(target, MessageKind::Block, timeout, body, parts)
                 .await
                 .map_err(|error| self.record_failure(service, &error))?;
             let answer = self.decode_reply(service, &filled.body)?;
@@ -99,11 +98,15 @@ impl Inner {
         }
     }
 
-    fn address_of(&self, service: BlockServiceId) -> Result<SocketAddr, ClientError> {
+    fn target_of(&self, service: BlockServiceId) -> Result<Target, ClientError> {
         self.cluster.touch();
         let node = self.cluster.map().service(service).map(|info| info.node);
         let address = node.and_then(|node| self.cluster.address(node));
-        address.ok_or_else(|| {
+        let target = address.map(|address| Target {
+            address,
+            process: node,
+        });
+        target.ok_or_else(|| {
             self.cluster.refresh_soon();
             ClientError::UnknownService(service)
         })

@@ -76,14 +76,14 @@ impl FileLayout {
             return;
         };
         let layout = self.clone();
-        inner.runtime.clone().spawn(async move {
+        inner.runtime.clone().spawn(eggs_trace::inherit(async move {
             let file = layout.source.file;
             let deadline = Deadline::after(REFRESH_TIMEOUT);
             match inner.extents(layout.source, offset, deadline).await {
                 Ok(page) => layout.remember(page.extents),
                 Err(error) => tracing::debug!(%file, %error, "cannot refresh the layout of a file"),
             }
-        });
+        }));
     }
 
     fn refresh_is_due(&self, now: Instant) -> bool {

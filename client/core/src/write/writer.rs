@@ -223,6 +223,7 @@ impl FileWriter {
         let charge = QuotaCharge {
             bytes: size.into(),
             files: 0,
+            old_bytes: 0,
         };
         self.client.check_quota(self.dir, charge).await
     }

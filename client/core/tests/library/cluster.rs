@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
 use std::time::Duration;
 
 use eggs_client::{Client, ClientConfig, ClientError, Linked};
-use eggs_proto::hello::{PeerRole, Secret};
+use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
 use eggs_proto::{
     AttributeChange, ClusterMap, Epoch, FailureDomainId, GroupInfo, InodeId, Name, NewAttributes,
     NodeId, NodeInfo, ProcessRole, ShardId, Time,
 };
-use eggs_rpc::Credentials;
+use eggs_rpc::test_cluster;
+
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
@@ -32,7 +33,6 @@ pub const NEW: NewAttributes = NewAttributes {
 pub struct Cluster {
     pub world: Arc<World>,
     running: HashMap<NodeId, Running>,
-    secret: Secret,
     _dir: TempDir,
 }
 
@@ -67,7 +67,6 @@ impl Cluster {
         } else {
             tempfile::tempdir().unwrap()
         };
-        let secret = Secret::new([9; 32]);
         let mut blocks = Blocks {
             disks: HashMap::new(),
             delays: parking_lot::Mutex::default(),
@@ -117,7 +116,6 @@ impl Cluster {
         let mut cluster = Self {
             world,
             running: HashMap::new(),
-            secret,
             _dir: dir,
         };
         for node in nodes {
@@ -129,7 +127,7 @@ impl Cluster {
     /// Starts a process and registers its address.
     pub fn start_node(&mut self, node: NodeId) {
         let world = self.world.clone();
-        let running = Node { node, world }.start(Credentials::server(self.secret.clone()));
+        let running = Node { node, world }.start(test_cluster::named(node));
         let mut map = self.world.shards.map.lock();
         map.nodes.retain(|info| info.node != node);
         map.nodes.push(NodeInfo {
@@ -173,7 +171,7 @@ impl Cluster {
 
     /// Returns a client with server credentials, like the collector.
     pub async fn server(&self) -> Client {
-        let credentials = Credentials::server(self.secret.clone());
+        let credentials = test_cluster::operator();
         self.client_with(|config| config.credentials = credentials)
             .await
     }
@@ -187,7 +185,7 @@ impl Cluster {
         adjust: impl FnOnce(&mut ClientConfig),
     ) -> Result<Client, ClientError> {
         let registry = self.running[&NodeId::new(ProcessRole::Registry, 0)].address;
-        let credentials = Credentials::client(self.secret.derive_client());
+        let credentials = test_cluster::named("client");
         let mut config = ClientConfig::new(vec![registry], credentials, "test");
         adjust(&mut config);
         Client::connect(config).await

@@ -5,11 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientConfig, ClientError};
-use eggs_proto::hello::Secret;
 use eggs_proto::{
     ExtentBlock, ExtentBody, ExtentPolicy, ExtentRow, InodeId, NodeId, Policy, ProcessRole, Scheme,
 };
-use eggs_rpc::Credentials;
 
 use crate::cluster::{Cluster, get, name, noise, put, within};
 use crate::node::Node;
@@ -205,7 +203,13 @@ async fn a_stranger_at_a_registry_address_is_passed_over() {
         node: NodeId::new(ProcessRole::Registry, 9),
         world: cluster.world.clone(),
     };
-    let stranger = node.start(Credentials::server(Secret::new([1; 32])));
+    let stranger = node.start(
+        eggs_rpc::CertifiedKey::found_cluster()
+            .unwrap()
+            .issue("shuckle9".parse().unwrap())
+            .unwrap()
+            .into(),
+    );
     for _ in 0..5 {
         let client = cluster
             .client_with(|config| config.registry.push(stranger.address))

@@ -201,6 +201,7 @@ async fn policies_are_inherited_and_attributes_change() {
     let policy = SnapshotPolicy {
         keep_ms: Some(5),
         keep_versions: Some(2),
+        versioned: false,
     };
     client
         .set_policy(a, Policy::Snapshot(policy))

@@ -162,6 +162,7 @@ impl Handler for Node {
                 payload = pages;
                 encode(&result)
             }
+            MessageKind::Authority => encode(&CallResult::<()>::Err(CallError::NotHosted)),
             other => panic!("{other:?}"),
         };
         let body = body.into();

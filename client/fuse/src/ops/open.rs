@@ -89,6 +89,7 @@ impl FileSystem {
         let handle = FileHandle {
             node: node.clone(),
             writes,
+            opener: eggs_trace::current_uid(),
             reader: HandleReader::default(),
         };
         Ok((node, self.handles.add(Handle::File(Arc::new(handle)))))

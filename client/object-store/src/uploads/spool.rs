@@ -6,9 +6,7 @@
 use std::collections::BTreeMap;
 
 use eggs_client::ClientError;
-use eggs_proto::{
-    InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Policy, Refusal, ShardId, SnapshotPolicy, Time,
-};
+use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Refusal, ShardId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
@@ -95,16 +93,6 @@ impl ObjectTree {
         };
         let name = Name::new(RESERVED_NAME)?;
         let home = self.make_directory(self.home, &name, hidden).await?;
-        // What an upload leaves behind is no old version of anything.
-        let policy = Policy::Snapshot(SnapshotPolicy {
-            keep_ms: Some(0),
-            keep_versions: Some(0),
-        });
-        match self.client.set_policy(home, policy).await {
-            // An identity sets no policies. Its parts are kept like other old versions.
-            Ok(()) | Err(ClientError::Refused(Refusal::Denied(_))) => {}
-            Err(error) => return Err(error),
-        }
         for _ in 0..MADE_MAX / MADE_AT_ONCE {
             let made = (0..MADE_AT_ONCE).map(|_| async {
                 let name = Name::new(format!("{:016x}", rand::random::<u64>()))?;

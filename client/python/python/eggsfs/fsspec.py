@@ -14,7 +14,6 @@ import contextlib
 import datetime
 import errno
 import functools
-import glob
 import os
 import re
 import stat
@@ -206,7 +205,10 @@ class EggsFileSystem(AbstractFileSystem):
         self.native.remove(self._strip_protocol(path))
 
     def rm(self, path: Any, recursive: bool = False, maxdepth: int | None = None) -> None:
-        """Deletes a path, the matches of a glob, or a list of either. Refuses `maxdepth`."""
+        """Deletes a path, the matches of a glob, or a list of either. Refuses `maxdepth`.
+
+        Brackets alone make no glob: a mapper deletes its keys through this method.
+        """
         _refuse_maxdepth(maxdepth)
         for name in _outermost(self._expand(path)):
             if not self._is_real_directory(name):
@@ -217,7 +219,7 @@ class EggsFileSystem(AbstractFileSystem):
                 raise IsADirectoryError(errno.EISDIR, "Is a directory: set recursive=True", name)
 
     def _expand(self, paths: Any) -> list[str]:
-        """Expands globs. An existing name such as `a[1]` stands for itself.
+        """Expands globs, which have a `*` or a `?`. An existing name stands for itself.
 
         Raises FileNotFoundError if a glob has no match.
         """
@@ -230,7 +232,7 @@ class EggsFileSystem(AbstractFileSystem):
         return names
 
     def _is_glob(self, path: Any) -> bool:
-        return glob.has_magic(self._strip_protocol(path)) and not self.exists(path)
+        return any(sign in self._strip_protocol(path) for sign in "*?") and not self.exists(path)
 
     def _is_real_directory(self, path: str) -> bool:
         """Returns false for a symlink. Raises FileNotFoundError for a missing path."""

@@ -1,11 +1,14 @@
-//! The audit log: refused requests of restricted clients, changes by operators, and changes in
+//! The audit log: refused requests of restricted clients, changes by operators, and requests in
 //! audited directories. Each line contains one JSON object after the word `audit`.
+//!
+//! The `uid` of a line is the one that the client asserts in the request of the current task.
 
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::time::Duration;
 
 use eggs_rpc::Peer;
+use eggs_trace::current_uid;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -45,6 +48,7 @@ impl AuditLog {
             "reason": reason.to_string(),
             "peer": peer.address.to_string(),
             "program": peer.program,
+            "uid": current_uid(),
             "suppressed": suppressed,
         }));
     }
@@ -54,16 +58,19 @@ impl AuditLog {
         write(&json!({
             "event": event,
             "subject": subject,
+            "holder": peer.holder().to_string(),
             "peer": peer.address.to_string(),
             "program": peer.program,
+            "uid": current_uid(),
         }));
     }
 
-    /// Logs a change in an audited directory. `change` is an object; this adds the client to it.
+    /// Logs a change or read in an audited directory. This adds the client to the object.
     pub fn watched(peer: &Peer, mut change: Value) {
         change["identity"] = json!(peer.identity.as_ref().map(|identity| &identity.name));
         change["peer"] = json!(peer.address.to_string());
         change["program"] = json!(peer.program);
+        change["uid"] = json!(current_uid());
         write(&change);
     }
 

@@ -4,7 +4,6 @@
 
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
-use eggs_proto::registry::RegistryRequest;
 use eggs_proto::shard::{
     AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
     CreateWithExtent, DiscardVersion, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace,
@@ -238,7 +237,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         ]
         .concat(),
         C::MarkDeleted(MarkDeleted { dir, name, .. }) => displacing(*dir, [name]),
-        // Discarding a file shortens its retention, which only a policy may do.
+        // Discarding a file ends the hold of a versioned bucket on it.
         C::DiscardVersion(DiscardVersion {
             dir, name, inode, ..
         }) => {
@@ -352,55 +351,6 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
         }
         // No current name changes, so the mode of the directory does not matter.
         CdcOperation::SetAside { place, .. } => vec![Directory(place.dir, Write)],
-    }
-}
-
-/// Returns true if restricted clients may send this request to the registry.
-pub const fn permits_registry(request: &RegistryRequest) -> bool {
-    match request {
-        RegistryRequest::Map { .. }
-        | RegistryRequest::RenewIdentity { .. }
-        | RegistryRequest::RateShare { .. } => true,
-        RegistryRequest::Keys
-        | RegistryRequest::RegisterNode { .. }
-        | RegistryRequest::ClaimLocation { .. }
-        | RegistryRequest::Reviews
-        | RegistryRequest::Reviewed { .. }
-        | RegistryRequest::Heartbeat { .. }
-        | RegistryRequest::SetServiceState { .. }
-        | RegistryRequest::Health
-        | RegistryRequest::Clock { .. }
-        | RegistryRequest::Claim { .. }
-        | RegistryRequest::Members { .. }
-        | RegistryRequest::Retire { .. }
-        | RegistryRequest::Space { .. }
-        | RegistryRequest::Pace { .. }
-        | RegistryRequest::Describe { .. }
-        | RegistryRequest::Activity { .. }
-        | RegistryRequest::Disks
-        | RegistryRequest::Succeed { .. }
-        | RegistryRequest::Confirm { .. }
-        | RegistryRequest::Schemes { .. }
-        | RegistryRequest::MetricsAddress { .. }
-        | RegistryRequest::RootSchemes { .. }
-        | RegistryRequest::SetQuota { .. }
-        | RegistryRequest::Program { .. }
-        | RegistryRequest::Upgrade
-        | RegistryRequest::RaiseLevel { .. }
-        | RegistryRequest::Identities
-        | RegistryRequest::IssueIdentity { .. }
-        | RegistryRequest::Settings
-        | RegistryRequest::LastKnown
-        | RegistryRequest::NoteRecovery { .. }
-        | RegistryRequest::LostProcesses
-        | RegistryRequest::ChangeSetting { .. }
-        | RegistryRequest::Work
-        | RegistryRequest::Data
-        | RegistryRequest::NoteData { .. }
-        | RegistryRequest::ReportReplicas { .. }
-        | RegistryRequest::Position { .. }
-        | RegistryRequest::ReportWork { .. }
-        | RegistryRequest::RevokeIdentity { .. } => false,
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{FilePlace, HeldInode, ShardQuery, ShardReply};
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, Cookie, DEPTH_MAX, FeatureLevel, InodeId, Policy,
@@ -77,11 +78,21 @@ impl AccessWatch {
             .with_settings(|settings| !settings.audited.is_empty())
     }
 
-    /// Returns true if changes in a directory belong into the audit log. In doubt they do.
-    pub async fn is_audited(&self, dir: InodeId) -> bool {
+    /// Returns true if the operator audits the reads of any directory.
+    pub fn is_auditing_reads(&self) -> bool {
+        self.cluster.with_settings(|settings| {
+            settings
+                .audited
+                .values()
+                .any(|scope| *scope == AuditScope::Reads)
+        })
+    }
+
+    /// Returns true if such requests in a directory belong into the audit log. In doubt they do.
+    pub async fn is_audited(&self, dir: InodeId, scope: AuditScope) -> bool {
         let is_root = |at| {
             self.cluster
-                .with_settings(|settings| settings.audited.contains(&at))
+                .with_settings(|settings| settings.audited.get(&at) >= Some(&scope))
         };
         let deadline = Deadline::after(AUDIT_PATIENCE);
         let since = self.now().saturating_sub(AUDIT_STALE);

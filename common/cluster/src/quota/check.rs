@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
-use eggs_proto::tree::TreeSums;
+use eggs_proto::tree::TreeTotals;
 use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaUse, Refusal};
 
 use super::view::QuotaView;
@@ -57,7 +57,11 @@ impl QuotaDemand {
             CdcOperation::MakeDirectory { entry, .. }
             | CdcOperation::UndeleteDirectory { entry, .. } => Some(Self::Adds {
                 dir: entry.dir,
-                charge: QuotaCharge { bytes: 0, files: 1 },
+                charge: QuotaCharge {
+                    bytes: 0,
+                    files: 1,
+                    old_bytes: 0,
+                },
             }),
             CdcOperation::Rename {
                 source,
@@ -166,16 +170,21 @@ impl QuotaCheck {
                 Some(ShardReply::Attributes(found)) => u128::from(found.size),
                 Some(_) | None => 0,
             };
-            return Ok(QuotaCharge { bytes, files: 1 });
+            return Ok(QuotaCharge {
+                bytes,
+                files: 1,
+                old_bytes: 0,
+            });
         }
-        let below = match self.answer(ShardQuery::Tree { dir: inode })? {
-            Some(ShardReply::Tree(totals)) => totals.current,
-            Some(_) | None => TreeSums::default(),
+        let totals = match self.answer(ShardQuery::Tree { dir: inode })? {
+            Some(ShardReply::Tree(totals)) => *totals,
+            Some(_) | None => TreeTotals::default(),
         };
-        let below = QuotaCharge::from(below);
+        let below = QuotaCharge::from(totals.current);
         Ok(QuotaCharge {
             bytes: below.bytes,
             files: below.files.saturating_add(1),
+            old_bytes: totals.old.bytes,
         })
     }
 

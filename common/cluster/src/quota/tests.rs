@@ -21,6 +21,7 @@ fn quota(dir: InodeId, bytes_max: u64) -> Quota {
     let limits = QuotaLimits {
         bytes_max: Some(bytes_max),
         files_max: Some(100),
+        counts_old: false,
     };
     Quota { dir, limits }
 }
@@ -112,7 +113,11 @@ fn attributes(inode: InodeId) -> Attributes {
 }
 
 fn adds(dir: InodeId, bytes: u128) -> QuotaDemand {
-    let charge = QuotaCharge { bytes, files: 1 };
+    let charge = QuotaCharge {
+        bytes,
+        files: 1,
+        old_bytes: 0,
+    };
     QuotaDemand::Adds { dir, charge }
 }
 

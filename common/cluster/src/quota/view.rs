@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::tree::TreeSums;
+use eggs_proto::tree::TreeTotals;
 use eggs_proto::{DEPTH_MAX, InodeId, Quota, QuotaUse, Refusal};
 
 use crate::parents::{ParentView, TimedValue, remember};
@@ -13,7 +13,7 @@ use crate::parents::{ParentView, TimedValue, remember};
 #[derive(Debug, Default)]
 pub struct QuotaView {
     parents: ParentView,
-    used: BTreeMap<InodeId, TimedValue<TreeSums>>,
+    used: BTreeMap<InodeId, TimedValue<TreeTotals>>,
 }
 
 impl QuotaView {
@@ -37,10 +37,7 @@ impl QuotaView {
                     let known = self.used.get(&at);
                     let known = known.filter(|known| known.at >= since);
                     let used = known.ok_or(ShardQuery::Tree { dir: at })?.value;
-                    found.push(QuotaUse {
-                        quota: *quota,
-                        used,
-                    });
+                    found.push(QuotaUse::new(*quota, used));
                 }
             }
             if at == InodeId::ROOT {
@@ -63,10 +60,10 @@ impl QuotaView {
     ) {
         match (query, answer) {
             (ShardQuery::Tree { dir }, Ok(ShardReply::Tree(totals))) => {
-                remember(&mut self.used, *dir, totals.current, now);
+                remember(&mut self.used, *dir, *totals, now);
             }
             (ShardQuery::Tree { dir }, Err(_)) => {
-                remember(&mut self.used, *dir, TreeSums::default(), now);
+                remember(&mut self.used, *dir, TreeTotals::default(), now);
             }
             (_, _) => self.parents.note(query, answer, now),
         }

@@ -45,8 +45,8 @@ async fn metrics_and_health_are_served_until_shutdown() {
         metrics.contains("eggs_build_info{program=\"test\""),
         "{metrics}"
     );
-    health.set_dead("disk is gone");
-    assert!(get(address, "/health/live").ends_with("disk is gone\n"));
+    health.set_dead();
+    assert!(get(address, "/health/live").ends_with("see its log\n"));
     assert!(get(address, "/health/ready").starts_with("HTTP/1.1 503"));
 
     stop.cancel();

@@ -4,6 +4,7 @@
 //! retired ones stay. `tests/golden/` pins the bytes.
 
 pub mod audit;
+pub mod authority;
 pub mod block;
 pub mod cdc;
 pub mod meta;

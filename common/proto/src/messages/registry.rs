@@ -3,14 +3,15 @@
 use serde::{Deserialize, Serialize};
 
 use crate::activity::{ActivityReport, ProcessDescription};
+use crate::authority::{CertificateChange, CertificateList};
 use crate::clock::{ClockSample, ClockSkew};
 use crate::damage::{DataNews, DataStatus};
-use crate::hello::RenewedIdentity;
 use crate::location::{ClaimVerdicts, DiskReview, LocationClaim, ReviewProgress};
 use crate::meta::GroupMembers;
 use crate::recovery::{LastKnown, LostProcess, RecoveryPlan};
 use crate::replicas::{ReplicaReport, StorePosition};
 use crate::settings::{ClusterSettings, RateLimits, SettingChange};
+use crate::sign_in::{DashboardGrant, DashboardRequest};
 use crate::upgrade::{Admission, ProgramVersion, UpgradeStatus};
 use crate::work::{WorkKind, WorkProgress, WorkStatus};
 use crate::{
@@ -20,6 +21,7 @@ use crate::{
 };
 
 /// A request to an `eggsshuckle` process. Any replica answers queries; the leader takes changes.
+/// `registry/server/src/permissions.rs` says which servers may send which.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RegistryRequest {
     /// The cluster map, unless the caller has this epoch already. Linearizable. → `Map` or
@@ -215,11 +217,13 @@ pub enum RegistryRequest {
         /// The name of the identity.
         name: String,
     },
-    /// Restricted clients only: another credential with the same rights and lifetime. Only the
-    /// leader answers. → `Renewed`
+    /// The authority only: notes that a restricted client renews its credential. `NotFound` if it
+    /// is revoked. → `Issued`
     RenewIdentity {
         /// Names the change.
         id: RequestId,
+        /// The identity with its old serial number and its new expiry.
+        identity: ClientIdentity,
     },
     /// Servers only: all settings. → `Settings`
     Settings,
@@ -316,6 +320,22 @@ pub enum RegistryRequest {
     Clock {
         /// Servers only: the sender, and the error of its own clock, if it has one.
         report: Option<(NodeId, Option<ClockSkew>)>,
+    },
+    /// The authority only: the certificates in use, and the revocations. → `Certificates`
+    Certificates,
+    /// The authority only: changes them. → `Done`
+    ChangeCertificates {
+        /// Names the change.
+        id: RequestId,
+        /// The change.
+        change: CertificateChange,
+    },
+    /// A request about access to the dashboard. Only the leader answers.
+    Dashboard {
+        /// Names the change.
+        id: RequestId,
+        /// The request.
+        request: DashboardRequest,
     },
 }
 
@@ -544,8 +564,8 @@ pub enum RegistryReply {
     Identities(Vec<IssuedIdentity>),
     /// The identity of a new credential.
     Issued(ClientIdentity),
-    /// A new credential for the client that asked.
-    Renewed(RenewedIdentity),
+    /// The certificates in use, and the revocations.
+    Certificates(CertificateList),
     /// All settings.
     Settings(ClusterSettings),
     /// Each kind of background work.
@@ -571,6 +591,10 @@ pub enum RegistryReply {
         /// Empty in the answer to a report.
         skewed: Vec<(NodeId, ClockSkew)>,
     },
+    /// What a token grants on the dashboard.
+    Grant(DashboardGrant),
+    /// The same for several tokens.
+    Grants(Vec<DashboardGrant>),
 }
 
 variants! {
@@ -585,11 +609,13 @@ variants! {
     Upgrade(UpgradeStatus)
     Identities(Vec<IssuedIdentity>)
     Issued(ClientIdentity)
-    Renewed(RenewedIdentity)
+    Certificates(CertificateList)
     Settings(ClusterSettings)
     Work(Vec<WorkStatus>)
     RateShare(RateLimits)
     Data(DataStatus)
+    Grant(DashboardGrant)
+    Grants(Vec<DashboardGrant>)
     LastKnown(LastKnown)
     LostProcesses(Vec<LostProcess>)
     Position(Option<StorePosition>)

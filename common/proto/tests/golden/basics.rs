@@ -1,6 +1,6 @@
 //! Files, policies and connections.
 
-use eggs_proto::hello::{Challenge, Confirm, Hello, PeerRole, Welcome};
+use eggs_proto::hello::{FoundingSeal, Hello, PeerRole, ToldFounding, Welcome, WireProtection};
 use eggs_proto::shard::ShardChange;
 use eggs_proto::*;
 use expect_test::expect;
@@ -61,7 +61,7 @@ fn files_and_policies() {
     pin!(
         Policy[Snapshot, Extent, Class, Stripe, Inline, Age, Edit],
         [
-            Policy::Snapshot(SnapshotPolicy { keep_ms: Some(1), keep_versions: None }),
+            Policy::Snapshot(SnapshotPolicy { keep_ms: Some(1), keep_versions: None, versioned: true }),
             Policy::Extent(ExtentPolicy { rows: vec![row] }),
             Policy::Class(ClassPolicy { flash_bytes_max: 1 }),
             Policy::Stripe(StripePolicy { stripe_bytes: 1 }),
@@ -70,7 +70,7 @@ fn files_and_policies() {
             Policy::Edit(eggs_proto::EditPolicy::On),
         ],
         expect![[r#"
-            Snapshot 00010100
+            Snapshot 0001010001
             Extent 0101010203
             Class 0201
             Stripe 0301
@@ -115,27 +115,24 @@ fn connections() {
     let hello = Hello {
         version_min: 1,
         version_max: 2,
-        role: PeerRole::Server,
-        nonce: [3; 16],
         program: "x".into(),
+        founding: None,
     };
-    let challenge = Challenge {
+    let welcome = Welcome {
         version: 1,
-        nonce: [2; 16],
-        proof: [3; 32],
+        verdict: eggs_proto::AdmissionVerdict::Revoked,
+        founding: Some(ToldFounding {
+            founding: Default::default(),
+            seal: Some(FoundingSeal([3; 32])),
+        }),
+        protection: WireProtection::Clear,
     };
-    let messages = [
-        bytes_of(&hello),
-        bytes_of(&challenge),
-        bytes_of(&Confirm { proof: [1; 32] }),
-        encode(&Welcome),
-    ];
+    let messages = [bytes_of(&hello), bytes_of(&welcome)];
     let text: Vec<String> = messages.iter().map(|bytes| hex(bytes)).collect();
     expect![[r#"
-        010201030303030303030303030303030303030178
-        01020202020202020202020202020202020303030303030303030303030303030303030303030303030303030303030303
-        0101010101010101010101010101010101010101010101010101010101010101
-    "#]].assert_eq(&text.join("\n"));
+        0102017800
+        01020100000001030303030303030303030303030303030303030303030303030303030303030301"#]]
+    .assert_eq(&text.join("\n"));
 }
 
 #[test]
@@ -155,7 +152,11 @@ fn steps_of_a_trace() {
     let steps = vec![step, part];
     assert_eq!(bytes_of(&steps), encode_steps(&steps));
     expect!["0200016101ac020001016101ac02010162"].assert_eq(&hex(&encode_steps(&steps)));
-    expect!["0807060504030201"].assert_eq(&hex(&TraceId(0x0102_0304_0506_0708).to_bytes()));
+    let origin = eggs_proto::RequestOrigin {
+        trace: Some(TraceId(0x0102_0304_0506_0708)),
+        uid: 9,
+    };
+    expect!["080706050403020109000000"].assert_eq(&hex(&origin.to_bytes()));
 }
 
 #[test]
@@ -172,6 +173,7 @@ fn numbers_that_are_no_message() {
         18 Block
         19 Registry
         20 Meta
+        21 Authority
         64 Raft"#]]
     .assert_eq(&text.join("\n"));
     for roles in [

@@ -14,6 +14,7 @@ pub fn claim(node: NodeId) -> LocationClaim {
         address: "a:1".into(),
         has_bound_address: true,
         disks: vec![DiskClaim {
+            key: eggs_proto::ServiceKey::new([1; 32]),
             service: BlockServiceId(9),
             location: LocationId(2),
             mark: DiskMark { confirmed, next },

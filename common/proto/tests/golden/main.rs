@@ -31,7 +31,9 @@ macro_rules! pin {
 mod audit;
 mod basics;
 mod blocks;
+mod certificates;
 mod damage;
+mod dashboard;
 mod identities;
 mod kernel_codec;
 mod locations;

@@ -15,7 +15,7 @@ fn refusals() {
             NotTransient, Expired, BadExtent, BadProof, NotCertified, NoSpace, Locked,
             NeedsCoordinator, Loop, Forbidden, Invalid, Unsupported, BadPolicy, Changed, NoSnapshot,
             NoAttribute, AttributesFull, MetadataFull, CrossDirectory, TooManyLinks,
-            QuotaExceeded, Denied,
+            QuotaExceeded, Denied, ShortensRetention, RetentionLocked, CrossesRetention,
         ],
         [
             Refusal::NotFound,
@@ -51,6 +51,9 @@ fn refusals() {
                 problem: AccessProblem::Outside,
                 inode: None,
             })),
+            Refusal::ShortensRetention,
+            Refusal::RetentionLocked,
+            Refusal::CrossesRetention,
         ],
         expect![[r#"
             NotFound 00
@@ -82,6 +85,9 @@ fn refusals() {
             TooManyLinks 1a
             QuotaExceeded 1b
             Denied 1c01780000
+            ShortensRetention 1d
+            RetentionLocked 1e
+            CrossesRetention 1f
         "#]]
     );
     pin!(

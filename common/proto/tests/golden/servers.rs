@@ -3,7 +3,6 @@
 use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
 use eggs_proto::audit::{CdcAuditPage, RunningTransaction};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus, EntryName};
-use eggs_proto::hello::RenewedIdentity;
 use eggs_proto::image::{PieceId, StateKey, TableDigest};
 use eggs_proto::meta::{
     GroupMembers, MemberStep, MetaReply, MetaRequest, PinnedGroup, ReplicaInfo, ReplicaProgress,
@@ -23,7 +22,7 @@ use crate::locations;
 use crate::settings::{RATES, WORK, all_settings};
 use crate::values::{DIR, FILE, ID, NEW, SERVICE, TRANSACTION, name, snapshot_key};
 use crate::{bytes_of, hex};
-use eggs_proto::settings::SettingChange;
+use eggs_proto::settings::{AuditScope, SettingChange};
 
 #[test]
 fn cdc() {
@@ -398,6 +397,7 @@ fn registry() {
     let limits = QuotaLimits {
         bytes_max: Some(1),
         files_max: None,
+        counts_old: false,
     };
     let (address, state) = ("a:1".to_string(), ServiceState::Stale);
     let groups = vec![(GroupId(1), vec![node])];
@@ -411,7 +411,8 @@ fn registry() {
             ClaimLocation, Reviews, Reviewed,
             LastKnown, NoteRecovery, LostProcesses,
             Data, NoteData,
-            Clock,
+            Clock, Certificates, ChangeCertificates,
+            Dashboard,
         ],
         [
             RegistryRequest::Map { known: Some(Epoch(1)) },
@@ -442,9 +443,9 @@ fn registry() {
             RegistryRequest::Identities,
             RegistryRequest::IssueIdentity { id: ID, identity: identity() },
             RegistryRequest::RevokeIdentity { id: ID, name: "x".into() },
-            RegistryRequest::RenewIdentity { id: ID },
+            RegistryRequest::RenewIdentity { id: ID, identity: identity() },
             RegistryRequest::Settings,
-            RegistryRequest::ChangeSetting { id: ID, change: SettingChange::Watch(DIR) },
+            RegistryRequest::ChangeSetting { id: ID, change: SettingChange::Watch(DIR, AuditScope::Changes) },
             RegistryRequest::Work,
             RegistryRequest::ReportWork { node, progress: vec![(WORK.kind, WORK.progress)] },
             RegistryRequest::RateShare { client: 1, demand: RATES },
@@ -461,6 +462,9 @@ fn registry() {
             RegistryRequest::Data,
             RegistryRequest::NoteData { id: ID, news: damage::DataNews::OtherPolicy },
             RegistryRequest::Clock { report: Some((node, Some(SKEW))) },
+            RegistryRequest::Certificates,
+            RegistryRequest::ChangeCertificates { id: ID, change: crate::certificates::USE_TOKEN },
+            RegistryRequest::Dashboard { id: ID, request: sign_in::DashboardRequest::MetricsTokens },
         ],
         expect![[r#"
             Map 000101
@@ -480,16 +484,16 @@ fn registry() {
             Schemes 0e0607818080803001010a04
             MetricsAddress 0f060781808080300103613a31
             RootSchemes 100607818080803001010a04
-            SetQuota 110607808080808080800401010100
+            SetQuota 11060780808080808080040101010000
             Program 120607818080803001310103
             Upgrade 13
             RaiseLevel 14060702
             Identities 15
             IssueIdentity 1606070178ac020181848080808080040101e8070002
             RevokeIdentity 1706070178
-            RenewIdentity 180607
+            RenewIdentity 1806070178ac020181848080808080040101e8070002
             Settings 19
-            ChangeSetting 1a0607038184808080808004
+            ChangeSetting 1a060703818480808080800400
             Work 1b
             ReportWork 1c8180808030010206070108
             RateShare 1d0101010102
@@ -497,7 +501,7 @@ fn registry() {
             Activity 1f81808080300a0102030405010600010161017000010203040507
             ReportReplicas 20818080803001010201038180808030030104
             Position 218180808030
-            ClaimLocation 22060781808080300103613a3101010902030400
+            ClaimLocation 22060781808080300103613a31010109010101010101010101010101010101010101010101010101010101010101010102030400
             Reviews 23
             Reviewed 2409020103
             LastKnown 25
@@ -506,6 +510,9 @@ fn registry() {
             Data 28
             NoteData 29060704
             Clock 2a0181808080300101
+            Certificates 2b
+            ChangeCertificates 2c0607020102
+            Dashboard 2d060706
         "#]]
     );
     let info = BlockServiceInfo {
@@ -568,12 +575,13 @@ fn registry() {
     pin!(
         RegistryReply[
             Done, Unchanged, Map, Keys, Health, Members, Disks, Succession, Admission, Upgrade,
-            Identities, Issued, Renewed, Settings, Work, RateShare,
+            Identities, Issued, Certificates, Settings, Work, RateShare,
             Position,
             Verdicts, Reviews,
             LastKnown, LostProcesses,
             Data,
             Clock,
+            Grant, Grants,
         ],
         [
             RegistryReply::Done,
@@ -588,11 +596,7 @@ fn registry() {
             RegistryReply::Upgrade(upgrade),
             RegistryReply::Identities(vec![IssuedIdentity { identity: identity(), valid_from: 1 }]),
             RegistryReply::Issued(identity()),
-            RegistryReply::Renewed(RenewedIdentity {
-                identity: identity(),
-                packed: [1; 32],
-                proof: [2; 32],
-            }),
+            RegistryReply::Certificates(crate::certificates::list()),
             RegistryReply::Settings(all_settings()),
             RegistryReply::Work(vec![WORK]),
             RegistryReply::RateShare(RATES),
@@ -606,11 +610,13 @@ fn registry() {
                 sample: clock::ClockSample { node, wall: Time(1), recorded: Time(2), voters: 3 },
                 skewed: vec![(node, SKEW)],
             },
+            RegistryReply::Grant(crate::dashboard::grant()),
+            RegistryReply::Grants(vec![crate::dashboard::grant()]),
         ],
         expect![[r#"
             Done 00
             Unchanged 01
-            Map 02010201818080803003613a310102010981808080300100030203040506010181808080300001808080808080800401010002
+            Map 02010201818080803003613a31010201098180808030010003020304050601018180808030000180808080808080040101000002
             Keys 0301090101010101010101010101010101010101010101010101010101010101010101
             Health 040101017801017801780178
             Members 05010102018380808010
@@ -620,8 +626,8 @@ fn registry() {
             Upgrade 09020181808080300131010301
             Identities 0a010178ac020181848080808080040101e807000201
             Issued 0b0178ac020181848080808080040101e8070002
-            Renewed 0c0178ac020181848080808080040101e807000201010101010101010101010101010101010101010101010101010101010101010202020202020202020202020202020202020202020202020202020202020202
-            Settings 0d010203010401017801010102018184808080808004018184808080808004018186808080808008012f0501060107
+            Certificates 0c01086f70657261746f72070200b697fde08b9af2921f00010367633006
+            Settings 0d01020301040101780101010201818480808080800401018184808080808004018186808080808008012f05010601070181848080808080040801090a
             Work 0e01020301040506070108
             RateShare 0f01010102
             Position 10010102
@@ -631,6 +637,8 @@ fn registry() {
             LostProcesses 1401010108
             Data 15010203010181868080808080080104
             Clock 16818080803001020301818080803001
+            Grant 170101017802
+            Grants 18010101017802
         "#]]
     );
     pin!(

@@ -2,6 +2,7 @@
 
 use eggs_proto::Time;
 use eggs_proto::conversion::*;
+use eggs_proto::retention::*;
 use eggs_proto::settings::*;
 use eggs_proto::work::*;
 use expect_test::expect;
@@ -40,11 +41,16 @@ pub fn all_settings() -> ClusterSettings {
         requested: Time(5),
         parts_left: [ConversionPart(6)].into(),
     };
+    let notice = Some(UnlockNotice {
+        date: Time(9),
+        observed_ms: 10,
+    });
     ClusterSettings {
+        retention_locks: RetentionLocks([(DIR, RetentionLock { keep_ms: 8, notice })].into()),
         conversions: [(SCOPE, conversion)].into(),
         work: [(WORK.kind, setting)].into(),
         limits: [("x".into(), RATES)].into(),
-        audited: [DIR].into(),
+        audited: [(DIR, AuditScope::Reads)].into(),
         last_backup: Some(Time(7)),
     }
 }
@@ -63,28 +69,32 @@ fn changes_of_settings() {
         "#]]
     );
     pin!(
-        SettingChange[Pause, Throttle, Limit, Watch, Unwatch, Convert, CancelConversion, Converted, NoteBackup],
+        SettingChange[Pause, Throttle, Limit, Watch, Unwatch, Convert, CancelConversion, Converted, NoteBackup, LockRetention, UnlockRetention],
         [
             SettingChange::Pause { kind: WORK.kind, ms: 3 },
             SettingChange::Throttle { kind: WORK.kind, bytes_per_second: Some(3) },
             SettingChange::Limit { identity: "x".into(), limits: RATES },
-            SettingChange::Watch(DIR),
+            SettingChange::Watch(DIR, AuditScope::Reads),
             SettingChange::Unwatch(DIR),
             SettingChange::Convert { scope: SCOPE, path: "/".into() },
             SettingChange::CancelConversion(SCOPE),
             SettingChange::Converted { scope: SCOPE, requested: Time(3), parts: [ConversionPart(4)].into() },
             SettingChange::NoteBackup,
+            SettingChange::LockRetention { dir: DIR, keep_ms: 3 },
+            SettingChange::UnlockRetention(DIR),
         ],
         expect![[r#"
             Pause 000203
             Throttle 01020103
             Limit 02017801010102
-            Watch 038184808080808004
+            Watch 03818480808080800401
             Unwatch 048184808080808004
             Convert 058184808080808004018186808080808008012f
             CancelConversion 068184808080808004018186808080808008
             Converted 078184808080808004018186808080808008030104
             NoteBackup 08
+            LockRetention 09818480808080800403
+            UnlockRetention 0a8184808080808004
         "#]]
     );
 }

@@ -160,7 +160,11 @@ impl Cluster {
     /// Crashes a node and deletes its disk.
     pub async fn destroy(&mut self, index: u32) {
         self.crash(index).await;
-        std::fs::remove_dir_all(self.path(index)).unwrap();
+        // RocksDB may still create a file while it closes.
+        eventually("the end of a disk", async || {
+            std::fs::remove_dir_all(self.path(index)).ok()
+        })
+        .await;
     }
 
     /// Repeats one membership step until it succeeds.

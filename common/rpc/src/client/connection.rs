@@ -14,7 +14,7 @@ use super::pending::PendingCalls;
 use crate::filled_reply::{ReceivedReply, room};
 use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError};
-use crate::handshake::HandshakeConnection;
+use crate::handshake::{HandshakeConnection, PeerCertificate};
 use crate::limits::ms;
 use crate::send_queue::{OutFrame, SendQueue};
 use crate::trace_prefix::TracePrefix;
@@ -26,6 +26,7 @@ const RETIRED_POLL: Duration = Duration::from_millis(500);
 
 pub(super) struct ClientConnection {
     address: SocketAddr,
+    pub(super) server: Arc<PeerCertificate>,
     queue: SendQueue,
     pending: PendingCalls,
     slots: Semaphore,
@@ -49,6 +50,7 @@ impl ClientConnection {
     /// Starts the reader and writer tasks after the handshake.
     pub(super) fn start(
         address: SocketAddr,
+        server: Arc<PeerCertificate>,
         HandshakeConnection {
             reader,
             writer,
@@ -58,6 +60,7 @@ impl ClientConnection {
     ) -> Arc<Self> {
         let connection = Arc::new(Self {
             address,
+            server,
             queue: SendQueue::default(),
             pending: PendingCalls::default(),
             slots: Semaphore::new(limits.in_flight_per_connection.max(1)),
@@ -142,6 +145,8 @@ impl ClientConnection {
     pub(super) fn close_when_unused(self: &Arc<Self>) {
         let connection = self.clone();
         tokio::spawn(async move {
+            // A caller may have taken the connection, and not yet sent its request.
+            tokio::time::sleep(RETIRED_POLL).await;
             while !connection.pending.is_empty() && !connection.is_closed() {
                 tokio::time::sleep(RETIRED_POLL).await;
             }

@@ -11,8 +11,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
+use eggs_proto::credential::CertificateHolder;
 use eggs_proto::{
-    BODY_BYTES_MAX, DEADLINE_MS_MAX, MessageKind, PAYLOAD_BYTES_MAX, TraceField, take_steps,
+    BODY_BYTES_MAX, DEADLINE_MS_MAX, MessageKind, NodeId, PAYLOAD_BYTES_MAX, TraceField, take_steps,
 };
 use eggs_trace::{OpenStep, fallible_step};
 use parking_lot::RwLock;
@@ -22,7 +23,7 @@ use crate::filled_reply::ReceivedReply;
 use crate::limits::ms;
 use crate::trace_prefix::TracePrefix;
 use crate::{
-    ClientLimits, Credentials, Delivery, Encryption, FilledReply, Payload, Reply, RpcError,
+    ClientLimits, Credentials, Delivery, DetachedConnection, FilledReply, Payload, Reply, RpcError,
 };
 use connection::{CallRequest, ClientConnection};
 use pooled_connection::PooledConnection;
@@ -42,30 +43,52 @@ struct ConnectionPool {
     config: Arc<ConnectionConfig>,
     /// Never shrinks. Addresses come from the cluster map, and an entry without connections is
     /// small.
-    addresses: RwLock<HashMap<Destination, Arc<AddressPool>>>,
+    addresses: RwLock<HashMap<SocketAddr, Arc<AddressPool>>>,
     calls: AtomicU64,
 }
 
-/// Requests that need encryption never share a connection with those that do not.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct Destination {
-    address: SocketAddr,
-    encryption: Encryption,
+/// The server that a request is meant for. Its certificate must also have the role for the request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Target {
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// Its name; `None` if any replica will do.
+    pub process: Option<NodeId>,
+}
+
+impl From<SocketAddr> for Target {
+    fn from(address: SocketAddr) -> Self {
+        Self {
+            address,
+            process: None,
+        }
+    }
+}
+
+impl Target {
+    /// The error can be retried, because the caller's map may be outdated.
+    fn check_server(self, server: &CertificateHolder, kind: MessageKind) -> Result<(), RpcError> {
+        let problem = match self.process {
+            Some(process) if !server.is_process(process) => {
+                format!("{server} listens there, not {process}")
+            }
+            _ if !server.may_answer(kind) => {
+                format!("{server} listens there, which takes no {kind:?} requests")
+            }
+            Some(_) | None => return Ok(()),
+        };
+        Err(RpcError::Connect {
+            address: self.address,
+            source: Arc::new(std::io::Error::other(problem)),
+        })
+    }
 }
 
 /// Settings of all connections.
 struct ConnectionConfig {
-    credentials: RwLock<Credentials>,
-    /// That of the first credentials.
-    encryption: Encryption,
+    credentials: Credentials,
     program: String,
     limits: ClientLimits,
-}
-
-impl ConnectionConfig {
-    fn credentials(&self) -> Credentials {
-        self.credentials.read().clone()
-    }
 }
 
 /// The connections to one address.
@@ -78,8 +101,7 @@ impl Client {
     /// Creates a client without any connection. `program` appears in the servers' logs.
     pub fn new(credentials: Credentials, program: &str, limits: ClientLimits) -> Self {
         let config = Arc::new(ConnectionConfig {
-            encryption: credentials.encryption,
-            credentials: RwLock::new(credentials),
+            credentials,
             program: program.to_owned(),
             limits,
         });
@@ -92,23 +114,32 @@ impl Client {
         }
     }
 
-    /// Returns the credentials for new connections.
-    pub fn credentials(&self) -> Credentials {
-        self.pool.config.credentials()
+    /// Returns the credentials. After each of their updates, the client connects anew.
+    pub fn credentials(&self) -> &Credentials {
+        &self.pool.config.credentials
     }
 
-    /// Replaces the credentials for new connections. Open ones stay, and so does the encryption.
-    pub fn set_credentials(&self, credentials: Credentials) {
-        let config = &self.pool.config;
-        *config.credentials.write() = credentials.encrypting(config.encryption);
+    /// Opens a connection for requests of one kind, which another program will send.
+    pub async fn connect_detached(
+        &self,
+        target: Target,
+        kind: MessageKind,
+    ) -> Result<DetachedConnection, RpcError> {
+        let (config, address) = (&self.pool.config, target.address);
+        let session = config.open_session(address).await?;
+        target.check_server(&session.peer.claims.holder, kind)?;
+        session
+            .detach()
+            .map_err(|error| config.explain(address, error.into()))
     }
 
-    /// Returns the number of calls by this client and its clones, including failed ones.
+    /// Returns the number of calls by this client and its clones, including failed ones. Those
+    /// that keep the credential current do not count.
     pub fn calls(&self) -> u64 {
         self.pool.calls.load(Ordering::Relaxed)
     }
 
-    /// Sends a request to `address` and waits for the reply.
+    /// Sends a request to `target` and waits for the reply.
     ///
     /// `timeout` includes connecting and is at most [`DEADLINE_MS_MAX`] milliseconds. Dropping the
     /// future withdraws the request if it was not sent yet. Otherwise the client ignores the reply.
@@ -116,7 +147,7 @@ impl Client {
     /// Fails with [`RpcError::TooLarge`] if body or payload exceed the limits of a frame.
     pub async fn call(
         &self,
-        address: SocketAddr,
+        target: impl Into<Target>,
         kind: MessageKind,
         timeout: Duration,
         body: Bytes,
@@ -130,7 +161,7 @@ impl Client {
             payload: payload.into(),
             parts: None,
         };
-        let ReceivedReply { body, payload, .. } = self.send(address, request).await?;
+        let ReceivedReply { body, payload, .. } = self.send(target.into(), request).await?;
         Ok(Reply { body, payload })
     }
 
@@ -140,7 +171,7 @@ impl Client {
     /// differs, the client discards the payload and returns no parts.
     pub async fn call_into(
         &self,
-        address: SocketAddr,
+        target: impl Into<Target>,
         kind: MessageKind,
         timeout: Duration,
         body: Bytes,
@@ -154,24 +185,24 @@ impl Client {
             payload: Payload::default(),
             parts: Some(parts),
         };
-        let ReceivedReply { body, parts, .. } = self.send(address, request).await?;
+        let ReceivedReply { body, parts, .. } = self.send(target.into(), request).await?;
         Ok(FilledReply { body, parts })
     }
 
     async fn send(
         &self,
-        address: SocketAddr,
+        target: Target,
         mut request: CallRequest,
     ) -> Result<ReceivedReply, RpcError> {
         let (body, payload) = (request.body.len(), request.payload.len());
         if body > BODY_BYTES_MAX as usize || payload > PAYLOAD_BYTES_MAX as usize {
             return Err(RpcError::TooLarge { body, payload });
         }
-        self.pool.calls.fetch_add(1, Ordering::Relaxed);
-        let pooled = self.pool.connection(Destination {
-            address,
-            encryption: self.pool.config.encryption.for_messages(request.kind),
-        });
+        if request.kind != MessageKind::Authority {
+            self.pool.calls.fetch_add(1, Ordering::Relaxed);
+        }
+        let address = target.address;
+        let pooled = self.pool.connection(address);
         let connection = match pooled.open() {
             Some(connection) => connection,
             None => {
@@ -179,6 +210,7 @@ impl Client {
                 fallible_step(|| format!("connect to {address}"), connecting).await?
             }
         };
+        target.check_server(&connection.server.claims.holder, request.kind)?;
         let step = OpenStep::begin(|| address.to_string());
         request.trace = TracePrefix::of_request(&step).within(BODY_BYTES_MAX as usize - body);
         let result = connection.call(request).await;
@@ -226,7 +258,7 @@ fn deadline(timeout: Duration) -> Instant {
 }
 
 impl ConnectionPool {
-    fn connection(&self, to: Destination) -> Arc<PooledConnection> {
+    fn connection(&self, to: SocketAddr) -> Arc<PooledConnection> {
         let known = {
             let addresses = self.addresses.read();
             addresses.get(&to).cloned()
@@ -255,7 +287,7 @@ impl Drop for ConnectionPool {
 }
 
 impl AddressPool {
-    fn new(config: &Arc<ConnectionConfig>, to: Destination) -> Self {
+    fn new(config: &Arc<ConnectionConfig>, to: SocketAddr) -> Self {
         let count = config.limits.connections_per_address.max(1);
         let pooled = || Arc::new(PooledConnection::new(config.clone(), to));
         Self {

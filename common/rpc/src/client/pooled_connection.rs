@@ -6,17 +6,17 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use eggs_proto::AdmissionVerdict;
 use futures::FutureExt;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio::time::timeout;
 
+use super::ConnectionConfig;
 use super::connection::ClientConnection;
-use super::{ConnectionConfig, Destination};
-use crate::frame_reader::ReadError;
-use crate::handshake::{self, HandshakeError};
+use crate::handshake::{HandshakeError, TlsSession};
 use crate::limits::ms;
-use crate::{Encryption, RpcError, socket};
+use crate::{RpcError, socket};
 
 type SharedAttempt = Shared<BoxFuture<'static, Result<Arc<ClientConnection>, RpcError>>>;
 
@@ -31,24 +31,31 @@ enum ConnectionState {
 pub(super) struct PooledConnection {
     config: Arc<ConnectionConfig>,
     address: SocketAddr,
-    encryption: Encryption,
     state: Mutex<ConnectionState>,
 }
 
 impl PooledConnection {
-    pub(super) const fn new(config: Arc<ConnectionConfig>, to: Destination) -> Self {
+    pub(super) const fn new(config: Arc<ConnectionConfig>, address: SocketAddr) -> Self {
         Self {
             config,
-            address: to.address,
-            encryption: to.encryption,
+            address,
             state: Mutex::new(ConnectionState::Empty),
         }
+    }
+
+    /// After a renewal or a revocation, both ends have to show their certificates again.
+    fn is_usable(&self, connection: &ClientConnection) -> bool {
+        !connection.is_closed()
+            && self
+                .config
+                .credentials
+                .is_current(&connection.server.verified_by)
     }
 
     /// Returns the connection, if it is open.
     pub(super) fn open(&self) -> Option<Arc<ClientConnection>> {
         match &*self.state.lock() {
-            ConnectionState::Open(connection) if !connection.is_closed() => {
+            ConnectionState::Open(connection) if self.is_usable(connection) => {
                 Some(connection.clone())
             }
             ConnectionState::Open(_)
@@ -63,10 +70,11 @@ impl PooledConnection {
         let mut state = self.state.lock();
         match &*state {
             ConnectionState::Connecting(connecting) => return connecting.clone(),
-            ConnectionState::Open(connection) if !connection.is_closed() => {
+            ConnectionState::Open(connection) if self.is_usable(connection) => {
                 return std::future::ready(Ok(connection.clone())).boxed().shared();
             }
-            ConnectionState::Open(_) | ConnectionState::Empty | ConnectionState::Closed => {}
+            ConnectionState::Open(outdated) => outdated.close_when_unused(),
+            ConnectionState::Empty | ConnectionState::Closed => {}
         }
         let pooled_connection = self.clone();
         let attempt = tokio::spawn(async move {
@@ -131,44 +139,58 @@ impl PooledConnection {
     }
 
     async fn attempt(&self) -> Result<Arc<ClientConnection>, RpcError> {
-        let limit = ms(self.config.limits.connect_ms);
-        let result = match timeout(limit, self.open_and_greet()).await {
-            Ok(result) => result,
-            Err(_) => Err(HandshakeError::Io(std::io::ErrorKind::TimedOut.into())),
+        let (config, address) = (&self.config, self.address);
+        let session = config.open_session(address).await?;
+        let server = session.peer.clone();
+        let connection = session
+            .split()
+            .map_err(|error| config.explain(address, error.into()))?;
+        Ok(ClientConnection::start(
+            address,
+            server,
+            connection,
+            &config.limits,
+        ))
+    }
+}
+
+impl ConnectionConfig {
+    pub(super) async fn open_session(&self, address: SocketAddr) -> Result<TlsSession, RpcError> {
+        let opening = async {
+            let stream = socket::open(address)?.connect(address).await?;
+            socket::configure(&stream)?;
+            TlsSession::connect(stream, &self.credentials, &self.program).await
         };
-        result.map_err(|error| self.explain(error))
+        let opened = timeout(ms(self.limits.connect_ms), opening).await;
+        let opened = opened.unwrap_or_else(|elapsed| Err(HandshakeError::Io(elapsed.into())));
+        opened.map_err(|error| self.explain(address, error))
     }
 
-    async fn open_and_greet(&self) -> Result<Arc<ClientConnection>, HandshakeError> {
-        let stream = socket::open(self.address)?.connect(self.address).await?;
-        socket::configure(&stream)?;
-        let ConnectionConfig {
-            program, limits, ..
-        } = &*self.config;
-        let credentials = self.config.credentials().encrypting(self.encryption);
-        let connection = handshake::connect(stream, &credentials, program).await?;
-        Ok(ClientConnection::start(self.address, connection, limits))
-    }
-
-    fn explain(&self, error: HandshakeError) -> RpcError {
-        let address = self.address;
+    pub(super) fn explain(&self, address: SocketAddr, error: HandshakeError) -> RpcError {
+        // A process renews its expired certificate within seconds.
+        let will_renew = self.credentials.holder().process_role().is_some();
+        let passes = |verdict| {
+            verdict == AdmissionVerdict::NotReady
+                || (verdict == AdmissionVerdict::Expired && will_renew)
+        };
         let source = match error {
             HandshakeError::Unauthorized => return RpcError::Unauthorized { address },
-            HandshakeError::NotAdmitted(verdict) => {
+            HandshakeError::NotAdmitted(verdict) if !passes(verdict) => {
                 return RpcError::NotAdmitted { address, verdict };
             }
             HandshakeError::Version { .. }
-            | HandshakeError::NotHello
             | HandshakeError::Malformed
-            | HandshakeError::Downgraded
-            | HandshakeError::NotEncrypted
-            | HandshakeError::Read(ReadError::Header(_)) => {
+            | HandshakeError::Header(_) => {
                 let reason = error.to_string();
                 return RpcError::Version { address, reason };
             }
-            HandshakeError::Io(source) | HandshakeError::Read(ReadError::Io(source)) => source,
-            closed @ (HandshakeError::Closed | HandshakeError::OtherFounding) => {
-                std::io::Error::new(std::io::ErrorKind::ConnectionReset, closed.to_string())
+            HandshakeError::Io(source) => source,
+            // The network may have damaged a record of TLS.
+            HandshakeError::Tls(_)
+            | HandshakeError::NotAdmitted(_)
+            | HandshakeError::InvalidServer { .. }
+            | HandshakeError::OtherFounding => {
+                std::io::Error::new(std::io::ErrorKind::ConnectionReset, error.to_string())
             }
         };
         let source = Arc::new(source);

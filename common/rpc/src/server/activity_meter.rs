@@ -185,18 +185,23 @@ fn take(counter: &AtomicU64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::activity::is_client_program;
-    use eggs_proto::hello::PeerRole;
-
     use super::*;
+    use crate::handshake::PeerCertificate;
 
-    fn peer(role: PeerRole, program: &str) -> Peer {
+    fn peer(name: &str) -> Peer {
+        let key = crate::test_cluster::named(name).current();
+        let claims = key.claims().clone();
         Peer {
-            role,
+            role: claims.holder.peer_role(),
             identity: None,
             address: "10.0.0.9:4000".parse().unwrap(),
-            program: program.to_owned(),
-            is_client: is_client_program(role, program),
+            program: name.to_owned(),
+            is_client: claims.holder.process_role().is_none(),
+            certificate: Arc::new(PeerCertificate {
+                claims,
+                chain: Vec::new(),
+                verified_by: key,
+            }),
             log: Arc::default(),
         }
     }
@@ -206,8 +211,8 @@ mod tests {
         let meter = ActivityMeter::default();
         let report = || meter.take_report(Duration::from_secs(10));
         let payload = |received, sent| PayloadBytes { received, sent };
-        let mount = meter.connect(&peer(PeerRole::Server, "eggsfuse"));
-        let collector = meter.connect(&peer(PeerRole::Server, "gc0"));
+        let mount = meter.connect(&peer("client"));
+        let collector = meter.connect(&peer("gc0"));
         mount.count(MessageKind::Block, payload(4096, 0));
         mount.count(MessageKind::Shard, payload(0, 0));
         collector.count(MessageKind::Block, payload(0, 8192));
@@ -229,10 +234,5 @@ mod tests {
         assert_eq!(report().clients[0].1, Traffic::default());
         drop(mount);
         assert_eq!([report().clients_total, report().clients_total], [1, 0]);
-    }
-
-    #[test]
-    fn a_client_cannot_hide_behind_the_name_of_a_server() {
-        assert!(peer(PeerRole::Client, "gc0").is_client);
     }
 }

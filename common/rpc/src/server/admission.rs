@@ -1,49 +1,66 @@
-//! Whether a restricted client may be connected.
+//! Whether a peer may be connected.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use eggs_proto::credential::CertificateClaims;
 use eggs_proto::{AdmissionVerdict, ClientIdentity};
 
 use super::ServerState;
 use super::policing::IdentityBuckets;
-use crate::{Handler, Peer, clock};
+use crate::{Handler, Peer};
 
-/// Time between two checks of an open connection.
-const CHECK: Duration = Duration::from_secs(1);
+/// Time between two checks of an open connection of an identity, whose limits may change.
+const IDENTITY_CHECK: Duration = Duration::from_secs(1);
+/// The same for all other connections.
+const CHECK: Duration = Duration::from_secs(5);
 
 impl<H: Handler> ServerState<H> {
-    /// Decides about an authenticated identity.
-    pub(super) fn admission(&self, identity: &ClientIdentity) -> AdmissionVerdict {
-        if clock::date() >= identity.expires {
-            return AdmissionVerdict::Expired;
+    /// Decides about a verified certificate.
+    pub(super) fn admission(&self, claims: &CertificateClaims) -> AdmissionVerdict {
+        let (own, holder) = (self.credentials.holder(), &claims.holder);
+        if !holder.may_connect_to(own) {
+            return AdmissionVerdict::Unsupported;
         }
-        self.handler.admit(identity)
+        match (self.credentials.judge_peer(claims), holder.identity()) {
+            (AdmissionVerdict::Accepted, Some(grant)) => self.handler.admit(&grant.identity),
+            // The registry lets such a process ask for a renewal, and for nothing else.
+            (AdmissionVerdict::Expired, _)
+                if own.is_authority() && holder.process_role().is_some() =>
+            {
+                AdmissionVerdict::Accepted
+            }
+            (verdict, _) => verdict,
+        }
     }
 
     /// Gives the buckets of an identity its current limits, and returns them.
     pub(super) fn police(&self, identity: &ClientIdentity) -> Arc<IdentityBuckets> {
-        let buckets = self.policed.of(&identity.name, &self.memory);
+        let buckets = self.policed.of(&identity.name);
         buckets.set(self.handler.limits(identity));
         buckets
     }
 
-    /// Waits until the client must be disconnected. Never returns for unrestricted clients.
+    /// Waits until the peer must be disconnected.
     pub(super) async fn until_dismissed(&self, peer: &Peer) {
-        let Some(identity) = &peer.identity else {
-            return std::future::pending().await;
-        };
-        loop {
-            tokio::time::sleep(CHECK).await;
-            self.police(identity);
-            match self.admission(identity) {
-                AdmissionVerdict::Accepted | AdmissionVerdict::NotReady => {}
-                verdict => {
-                    let name = &identity.name;
-                    let reason = format!("identity {name} is no longer admitted: {verdict}");
-                    return self.log.report(peer.address, &reason);
+        let mut verified_by = peer.certificate.verified_by.clone();
+        let reason = loop {
+            tokio::time::sleep(peer.identity.as_ref().map_or(CHECK, |_| IDENTITY_CHECK)).await;
+            if let Some(identity) = &peer.identity {
+                self.police(identity);
+            }
+            if !self.credentials.is_current(&verified_by) {
+                verified_by = self.credentials.current();
+                if !peer.is_trusted_by(&verified_by) {
+                    break "its authority was replaced".to_owned();
                 }
             }
-        }
+            match self.admission(peer.claims()) {
+                AdmissionVerdict::Accepted | AdmissionVerdict::NotReady => {}
+                verdict => break verdict.to_string(),
+            }
+        };
+        let line = format!("{} is no longer admitted: {reason}", peer.holder());
+        self.log.report(peer.address, &line);
     }
 }

@@ -7,8 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bytes::BytesMut;
+use eggs_proto::hello::PeerRole;
 use eggs_proto::{
     BODY_BYTES_MAX, BadHeader, DEADLINE_MS_MAX, Direction, Header, MessageKind, PAYLOAD_BYTES_MAX,
+    ProcessRole,
 };
 use eggs_trace::log_request;
 use futures::FutureExt as _;
@@ -20,14 +23,14 @@ use tokio_util::sync::CancellationToken;
 use super::activity_meter::{ConnectionMeter, PayloadBytes};
 use super::inline_policy::InlinePolicy;
 use super::policing::IdentityBuckets;
-use super::request_memory::MemoryGrant;
+use super::request_memory::{ClientShare, MemoryGrant};
 use super::request_trace::RequestTrace;
 use super::{AuthenticatedPeer, ServerState};
 use crate::founding_gate::GatePass;
-use crate::frame_reader::{FrameReader, ReadError};
+use crate::frame_reader::{FrameReader, ReadError, payload_buffer};
 use crate::handshake::HandshakeConnection;
 use crate::limits::ms;
-use crate::send_queue::{OutFrame, SendQueue};
+use crate::send_queue::{OutFrame, ReplySlot, SendQueue};
 use crate::trace_prefix::TracePrefix;
 use crate::writer::write_frames;
 use crate::{Answer, Bulk, Handler, Peer, Request};
@@ -41,6 +44,8 @@ struct ServerConnection<H> {
     pass: Option<GatePass>,
     /// Only of a restricted client.
     buckets: Option<Arc<IdentityBuckets>>,
+    /// Only of a client or a block server.
+    share: Option<Arc<ClientShare>>,
     meter: ConnectionMeter,
     queue: SendQueue,
     /// Slots for requests in flight.
@@ -88,7 +93,12 @@ pub(super) async fn serve<H: Handler>(
         .unwrap_or(u32::MAX)
         .max(1);
     let stall = ms(shared.limits.frame_ms);
+    // Only metadata servers, collectors and the operator may use the reserve.
+    let is_trusted =
+        peer.role == PeerRole::Server && peer.holder().process_role() != Some(ProcessRole::Blocks);
+    let owner = (!is_trusted).then(|| super::owner_of(peer.holder(), peer.address));
     let connection = Arc::new(ServerConnection {
+        share: owner.map(|owner| shared.memory.share_of(owner)),
         buckets: peer
             .identity
             .as_deref()
@@ -165,18 +175,17 @@ impl<H: Handler> ServerConnection<H> {
             if let Some(buckets) = &self.buckets {
                 buckets.admit(&header).await;
             }
+            if let Some(share) = &self.share {
+                let limit = self.shared.limits.unread_reply_bytes;
+                share.replies.until_within(limit).await;
+            }
             let length = (header.body_bytes + header.payload_bytes) as usize;
-            let share = self.buckets.as_ref().map(|buckets| &buckets.memory);
-            let memory = self.shared.memory.take(self.peer.role, share, length).await;
-            let mut request = if reader.buffered() >= length {
-                receive(reader, &header, deadline).await?
+            let (mut request, memory) = if reader.buffered() >= length {
+                self.receive(reader, &header, deadline).await?
             } else {
-                timeout(
-                    ms(self.shared.limits.frame_ms),
-                    receive(reader, &header, deadline),
-                )
-                .await
-                .map_err(std::io::Error::from)??
+                let receiving = self.receive(reader, &header, deadline);
+                let received = timeout(ms(self.shared.limits.frame_ms), receiving).await;
+                received.map_err(std::io::Error::from)??
             };
             if self.pass.as_ref().is_some_and(GatePass::has_expired) {
                 return Ok(());
@@ -200,6 +209,46 @@ impl<H: Handler> ServerConnection<H> {
                 drop(tokio::spawn(answering))
             }
         }
+    }
+
+    /// Receives body and payload, and charges them as they arrive.
+    async fn receive(
+        &self,
+        reader: &mut FrameReader,
+        header: &Header,
+        deadline: Instant,
+    ) -> std::io::Result<(Request, MemoryGrant)> {
+        let lengths = [header.body_bytes as usize, header.payload_bytes as usize];
+        let total = lengths.iter().sum();
+        // A peer that stalls within the buffer of its connection holds nothing.
+        reader.prefetch(total).await?;
+        let (mut grant, mut credit) = (MemoryGrant::new(total), 0);
+        let mut parts = [BytesMut::new(), BytesMut::new()];
+        for (part, length) in parts.iter_mut().zip(lengths) {
+            while part.len() < length {
+                if credit == 0 {
+                    let share = self.share.as_deref();
+                    credit = self.shared.memory.extend_grant(share, &mut grant).await;
+                }
+                if part.is_empty() {
+                    // This is only address space: the kernel supplies pages as bytes arrive.
+                    *part = payload_buffer(length);
+                }
+                let step = credit.min(length - part.len());
+                reader.append(part, step).await?;
+                credit -= step;
+            }
+        }
+        let [body, payload] = parts.map(BytesMut::freeze);
+        Ok((
+            Request {
+                kind: header.kind,
+                body,
+                payload,
+                deadline,
+            },
+            grant,
+        ))
     }
 
     /// Handles a request. Never cancelled.
@@ -227,6 +276,7 @@ impl<H: Handler> ServerConnection<H> {
         self.meter.count(kind, PayloadBytes { received, sent });
         self.reply(
             reply,
+            slot,
             OutFrame {
                 direction: Direction::Answer,
                 kind,
@@ -235,7 +285,7 @@ impl<H: Handler> ServerConnection<H> {
                 trace: TracePrefix::of_answer(recorder.as_ref()),
                 body: bytes::Bytes::new(),
                 payload: Bulk::default(),
-                slot: Some(slot),
+                slot: None,
             },
         );
     }
@@ -254,7 +304,7 @@ impl<H: Handler> ServerConnection<H> {
         }
     }
 
-    fn reply(&self, reply: Answer, frame: OutFrame) {
+    fn reply(&self, reply: Answer, slot: OwnedSemaphorePermit, frame: OutFrame) {
         let (body, payload) = (reply.body.len(), reply.payload.len());
         if body > BODY_BYTES_MAX as usize || payload > PAYLOAD_BYTES_MAX as usize {
             tracing::error!(kind = ?frame.kind, body, payload, "reply exceeds the limit of a frame");
@@ -264,12 +314,28 @@ impl<H: Handler> ServerConnection<H> {
             buckets.bytes.charge(payload as u64);
         }
         let trace = frame.trace.within(BODY_BYTES_MAX as usize - body);
+        let (bytes, limit) = (
+            trace.len() + body + payload,
+            self.shared.limits.unread_reply_bytes,
+        );
+        let charge = |share: &ClientShare| share.replies.charge_reply(bytes, limit);
+        let slot = match self.share.as_deref().map(charge).transpose() {
+            Ok(unread) => Some(ReplySlot {
+                _in_flight: slot,
+                _unread: unread,
+            }),
+            Err(overrun) => {
+                self.shared.log.report(self.peer.address, &overrun);
+                return self.abandon();
+            }
+        };
         let Answer { body, payload } = reply;
         // Sending fails if the connection is closed. Then the reply does not matter.
         let _ = self.queue.push(OutFrame {
             trace,
             body,
             payload,
+            slot,
             ..frame
         });
     }
@@ -314,19 +380,6 @@ async fn begin(
     if done.is_pending() {
         tokio::spawn(answering);
     }
-}
-
-async fn receive(
-    reader: &mut FrameReader,
-    header: &Header,
-    deadline: Instant,
-) -> std::io::Result<Request> {
-    Ok(Request {
-        kind: header.kind,
-        body: reader.bytes(header.body_bytes as usize).await?,
-        payload: reader.bytes(header.payload_bytes as usize).await?,
-        deadline,
-    })
 }
 
 async fn take_slot(slots: &Arc<Semaphore>) -> OwnedSemaphorePermit {

@@ -8,6 +8,7 @@ mod policing;
 mod rate_limited_log;
 mod request_memory;
 mod request_trace;
+pub(crate) mod unread_replies;
 
 use std::io;
 use std::net::SocketAddr;
@@ -15,19 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::AdmissionVerdict;
-use eggs_proto::activity::is_client_program;
-use eggs_proto::hello::PeerRole;
+use eggs_proto::credential::CertificateHolder;
+use eggs_proto::hello::{PeerRole, WireProtection};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::frame_reader::ReadError;
-use crate::handshake::{self, HandshakeConnection, HandshakeError};
+use crate::handshake::{HandshakeConnection, HandshakeError, TlsSession};
 use crate::limits::ms;
 use crate::{
-    BusyGuard, ConnectionOwner, ConnectionPlace, ConnectionTable, Credentials, Encryption, Handler,
-    Peer, ServerLimits, socket,
+    BusyGuard, ConnectionOwner, ConnectionPlace, ConnectionTable, Credentials, Handler, Peer,
+    ServerLimits, socket,
 };
 pub use activity_meter::{ActivityMeter, MetadataOperation};
 pub(crate) use rate_limited_log::RateLimitedLog;
@@ -49,7 +49,8 @@ pub struct Server<H> {
 struct ServerState<H> {
     handler: Arc<H>,
     credentials: Credentials,
-    encryption: Encryption,
+    /// Of the connections of clients.
+    protection: WireProtection,
     limits: ServerLimits,
     /// The authenticated connections of clients.
     clients: ConnectionTable,
@@ -65,16 +66,19 @@ impl<H: Handler> Server<H> {
     /// Listens on `address`; port 0 chooses a free port.
     ///
     /// The kernel queues connections until [`Server::run`] serves them. Fails with `InvalidInput`
-    /// unless the credentials contain the cluster secret.
+    /// unless the credentials belong to a process.
     pub fn bind(
         address: SocketAddr,
         credentials: Credentials,
         limits: ServerLimits,
         handler: Arc<H>,
     ) -> io::Result<Self> {
-        if credentials.role() != PeerRole::Server {
+        if credentials.holder().process_role().is_none() {
             let kind = io::ErrorKind::InvalidInput;
-            return Err(io::Error::new(kind, "a server needs the cluster secret"));
+            return Err(io::Error::new(
+                kind,
+                "a server needs the credential of a process",
+            ));
         }
         let listener = listen(address)
             .map_err(|e| io::Error::new(e.kind(), format!("listen on {address}: {e}")))?;
@@ -82,7 +86,7 @@ impl<H: Handler> Server<H> {
         let shared = Arc::new(ServerState {
             handler,
             credentials,
-            encryption: Encryption::default(),
+            protection: WireProtection::Encrypted,
             clients: ConnectionTable::new(limits.connections),
             servers: ConnectionTable::new(limits.connections),
             memory: RequestMemory::new(limits.payload_bytes_in_flight),
@@ -98,10 +102,11 @@ impl<H: Handler> Server<H> {
         })
     }
 
-    /// Chooses the connections to encrypt.
-    pub fn encrypting(mut self, encryption: Encryption) -> Self {
+    /// Chooses how the clients of a block server go on after their handshake. Servers always
+    /// encrypt.
+    pub fn protecting_clients(mut self, protection: WireProtection) -> Self {
         let shared = Arc::get_mut(&mut self.shared).expect("connections share it only in `run`");
-        shared.encryption = encryption;
+        shared.protection = protection;
         self
     }
 
@@ -190,11 +195,7 @@ impl<H: Handler> ServerState<H> {
         match timeout(limit, self.try_greet(stream, address, stop)).await {
             Ok(Ok(greeted)) => greeted,
             // Port checks connect and leave without a message. They are not worth a log line.
-            Ok(Err(
-                HandshakeError::Closed
-                | HandshakeError::Io(_)
-                | HandshakeError::Read(ReadError::Io(_)),
-            )) => None,
+            Ok(Err(HandshakeError::Io(_))) => None,
             Ok(Err(error)) => {
                 self.log.report(address, &error);
                 None
@@ -214,54 +215,52 @@ impl<H: Handler> ServerState<H> {
         stop: &CancellationToken,
     ) -> Result<Option<AuthenticatedPeer>, HandshakeError> {
         socket::configure(&stream)?;
-        let wish = self.encryption.wish(address.ip());
-        let mut accepted = handshake::accept(stream, &self.credentials, wish).await?;
-        let founding = accepted.pass_gate(&self.credentials).await?;
-        // An identity that is refused must displace nobody.
-        if let Some(identity) = &accepted.identity {
-            let verdict = self.admission(identity);
-            if verdict != AdmissionVerdict::Accepted {
-                accepted.connection.tell_verdict(verdict).await?;
-                let name = &identity.name;
-                let reason = format!("identity {name} is not admitted: {verdict}");
-                self.log.report(address, &reason);
-                return Ok(None);
-            }
+        let (mut session, hello) = TlsSession::accept(stream, &self.credentials).await?;
+        let certificate = session.peer.clone();
+        let holder = &certificate.claims.holder;
+        // A peer that is refused must neither displace another one nor tell a founding.
+        let verdict = self.admission(&certificate.claims);
+        if verdict != AdmissionVerdict::Accepted {
+            session.welcome(verdict, None).await?;
+            self.log
+                .report(address, &format!("{holder} is not admitted: {verdict}"));
+            return Ok(None);
         }
-        let owner = match &accepted.identity {
-            Some(identity) => ConnectionOwner::Identity(identity.name.clone()),
-            None => ConnectionOwner::host(address.ip()),
+        let founding = session.pass_gate(&self.credentials, &hello).await?;
+        let (table, protection) = match holder.peer_role() {
+            PeerRole::Client => (&self.clients, self.protection),
+            PeerRole::Server => (&self.servers, WireProtection::Encrypted),
         };
-        let table = match accepted.role {
-            PeerRole::Client => &self.clients,
-            PeerRole::Server => &self.servers,
-        };
-        let Some(place) = table.admit(owner, stop.clone()) else {
+        let Some(place) = table.admit(owner_of(holder, address), stop.clone()) else {
             self.log.report(address, &"too many connections");
             return Ok(None);
         };
         let busy = place.begin_work();
-        match &accepted.identity {
-            None => accepted.connection.welcome(founding).await?,
-            Some(_) => {
-                accepted
-                    .connection
-                    .tell_verdict(AdmissionVerdict::Accepted)
-                    .await?
-            }
-        }
+        session.protection = protection;
+        session.welcome(verdict, founding).await?;
         Ok(Some(AuthenticatedPeer {
-            connection: accepted.connection,
+            connection: session.split()?,
             peer: Peer {
-                role: accepted.role,
-                identity: accepted.identity,
+                role: holder.peer_role(),
+                identity: holder
+                    .identity()
+                    .map(|grant| Arc::new(grant.identity.clone())),
                 address,
-                is_client: is_client_program(accepted.role, &accepted.program),
-                program: accepted.program,
+                is_client: holder.process_role().is_none(),
+                program: hello.program,
+                certificate,
                 log: self.log.clone(),
             },
             _place: (busy, place),
         }))
+    }
+}
+
+/// Connections of one owner share their limits. Many hosts may have the same client secret.
+fn owner_of(holder: &CertificateHolder, address: SocketAddr) -> ConnectionOwner {
+    match holder {
+        CertificateHolder::Client(_) => ConnectionOwner::host(address.ip()),
+        named => ConnectionOwner::Identity(named.to_string()),
     }
 }
 

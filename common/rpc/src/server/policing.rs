@@ -10,7 +10,6 @@ use eggs_proto::settings::RateLimits;
 use eggs_proto::{Header, IDENTITIES_MAX, MessageKind, PAGE_BYTES};
 use parking_lot::Mutex;
 
-use super::request_memory::{MemoryLimit, RequestMemory};
 use crate::TokenBucket;
 
 /// One server gives an identity so many times its limits. Retries and padding need the margin.
@@ -23,7 +22,6 @@ const BURST_BYTES: u64 = 64 << 20;
 pub(super) struct IdentityBuckets {
     requests: TokenBucket,
     pub(super) bytes: TokenBucket,
-    pub(super) memory: MemoryLimit,
 }
 
 impl IdentityBuckets {
@@ -52,7 +50,7 @@ impl IdentityBuckets {
 pub(super) struct PolicedIdentities(Mutex<HashMap<String, Arc<IdentityBuckets>>>);
 
 impl PolicedIdentities {
-    pub(super) fn of(&self, name: &str, memory: &RequestMemory) -> Arc<IdentityBuckets> {
+    pub(super) fn of(&self, name: &str) -> Arc<IdentityBuckets> {
         let mut all = self.0.lock();
         if all.len() > IDENTITIES_MAX {
             all.retain(|_, buckets| Arc::strong_count(buckets) > 1);
@@ -60,7 +58,6 @@ impl PolicedIdentities {
         let new = || IdentityBuckets {
             requests: TokenBucket::with_burst(BURST_REQUESTS),
             bytes: TokenBucket::with_burst(BURST_BYTES),
-            memory: memory.new_share(),
         };
         all.entry(name.into())
             .or_insert_with(|| new().into())

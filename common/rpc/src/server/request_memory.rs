@@ -1,26 +1,40 @@
 //! Shares the memory for requests among the peers of a server (ADR 80).
 //!
+//! The memory has two halves. A request takes from the first one step by step, as its bytes arrive.
+//! Half-received requests could fill that half, and none could finish. So a request that gets no
+//! step takes all that it still lacks from the second half. In each half:
+//!
 //! | peer | takes from |
 //! |---|---|
 //! | a server | the pool, or a reserve for servers if the pool is short |
-//! | a client with the client secret | the pool |
+//! | a client with the client secret | the share of its host, then the pool |
 //! | an identity | its share, then the share of all identities, then the pool |
 //!
-//! **Invariant:** a request waits for a limit only while it holds nothing of a wider one. So a peer
-//! that has used up its share delays no other.
+//! **Invariant:** a request that has memory of the second half never waits for memory again. So
+//! requests cannot deadlock.
+//!
+//! **Invariant:** a step waits for the narrowest limit first. So a peer that has used up its share
+//! holds no place in the queue of the pool.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 
-use eggs_proto::hello::PeerRole;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
+use super::unread_replies::UnreadReplies;
+use crate::ConnectionOwner;
+
+/// Steps grow from this size with the bytes that have arrived.
+const STEP_BYTES_MIN: usize = 64 << 10;
+const STEP_BYTES_MAX: usize = 1 << 20;
 /// Smaller requests do not count against the share of all identities. So identities that stall
 /// together cannot stop the small requests of another one.
 const SMALL_BYTES: usize = 16 << 10;
 
 /// A number of bytes that requests take in the order of their arrival.
 #[derive(Debug)]
-pub(super) struct MemoryLimit {
+struct MemoryLimit {
     bytes: u32,
     free: Arc<Semaphore>,
 }
@@ -58,62 +72,156 @@ impl MemoryLimit {
     }
 }
 
-/// The memory of one server.
+/// What one step holds of each limit.
+type StepPermits = [Option<OwnedSemaphorePermit>; 3];
+
+/// The share of one client in one half.
 #[derive(Debug)]
-pub(super) struct RequestMemory {
+enum ShareLimit {
+    Host(MemoryLimit),
+    Identity(MemoryLimit),
+}
+
+#[derive(Debug)]
+struct MemoryHalf {
     pool: MemoryLimit,
     identities: MemoryLimit,
     reserve: MemoryLimit,
 }
 
-/// The memory of one request. Dropping it frees the memory.
-#[derive(Debug)]
-pub(super) struct MemoryGrant {
-    _permits: [Option<OwnedSemaphorePermit>; 3],
-}
-
-impl RequestMemory {
-    pub(super) fn new(pool_bytes: usize) -> Self {
+impl MemoryHalf {
+    fn new(bytes: usize) -> Self {
         Self {
-            pool: MemoryLimit::new(pool_bytes),
-            identities: MemoryLimit::new(pool_bytes / 2),
-            reserve: MemoryLimit::new(pool_bytes / 4),
+            pool: MemoryLimit::new(bytes),
+            identities: MemoryLimit::new(bytes / 2),
+            reserve: MemoryLimit::new(bytes / 4),
         }
     }
 
-    /// Makes the share of one identity.
-    pub(super) fn new_share(&self) -> MemoryLimit {
-        MemoryLimit::new(self.pool.bytes as usize / 4)
+    fn new_share(&self, owner: &ConnectionOwner) -> ShareLimit {
+        let quarter = self.pool.bytes as usize / 4;
+        match owner {
+            // A stuck disk can hold half of the pool, and the host must still reach other disks.
+            ConnectionOwner::Host(_) => ShareLimit::Host(MemoryLimit::new(3 * quarter)),
+            ConnectionOwner::Identity(_) => ShareLimit::Identity(MemoryLimit::new(quarter)),
+        }
     }
 
-    /// Waits for the memory of a request of `length` bytes. Only an identity has a `share`.
-    pub(super) async fn take(
+    /// Waits for `bytes` more for a request.
+    async fn take(
         &self,
-        role: PeerRole,
-        share: Option<&MemoryLimit>,
-        length: usize,
-    ) -> MemoryGrant {
-        let permits = match (share, role) {
-            (Some(share), _) => {
-                let length = share.charge(length) as usize;
-                let own = share.take(length).await;
-                let common = match length {
+        share: Option<&ShareLimit>,
+        request: &MemoryGrant,
+        bytes: usize,
+    ) -> StepPermits {
+        // More than that would have to wait for identities that stall.
+        let bytes = bytes.min((self.pool.bytes - self.identities.bytes) as usize);
+        match share {
+            Some(ShareLimit::Identity(share)) => {
+                let bytes = share.charge(bytes) as usize;
+                let own = share.take(bytes).await;
+                let common = match request.length {
                     ..=SMALL_BYTES => None,
-                    _ => self.identities.take(length).await,
+                    _ => self.identities.take(bytes).await,
                 };
-                [own, common, self.pool.take(length).await]
+                [own, common, self.pool.take(bytes).await]
             }
-            (None, PeerRole::Client) => [self.pool.take(length).await, None, None],
-            (None, PeerRole::Server) => {
-                let permit = tokio::select! {
-                    biased;
-                    permit = self.pool.take(length) => permit,
-                    permit = self.reserve.take(length) => permit,
-                };
-                [permit, None, None]
+            Some(ShareLimit::Host(share)) => {
+                [share.take(bytes).await, self.pool.take(bytes).await, None]
             }
+            None => tokio::select! {
+                biased;
+                permit = self.pool.take(bytes) => [permit, None, None],
+                permit = self.reserve.take(bytes) => [permit, None, None],
+            },
+        }
+    }
+}
+
+/// The memory that all connections of one identity, or of one host with the client secret, share.
+#[derive(Debug)]
+pub(super) struct ClientShare {
+    arriving: ShareLimit,
+    finishing: ShareLimit,
+    pub(super) replies: Arc<UnreadReplies>,
+}
+
+/// The memory of one request. Dropping it frees the memory.
+#[derive(Debug)]
+pub(super) struct MemoryGrant {
+    length: usize,
+    granted: usize,
+    permits: Vec<StepPermits>,
+}
+
+impl MemoryGrant {
+    /// An empty grant for a request of `length` bytes.
+    pub(super) const fn new(length: usize) -> Self {
+        Self {
+            length,
+            granted: 0,
+            permits: Vec::new(),
+        }
+    }
+}
+
+/// The memory of one server.
+#[derive(Debug)]
+pub(super) struct RequestMemory {
+    arriving: MemoryHalf,
+    finishing: MemoryHalf,
+    /// A request keeps its share alive, so that reconnecting gains nothing.
+    shares: Mutex<HashMap<ConnectionOwner, Weak<ClientShare>>>,
+}
+
+impl RequestMemory {
+    pub(super) fn new(bytes: usize) -> Self {
+        Self {
+            arriving: MemoryHalf::new(bytes / 2),
+            finishing: MemoryHalf::new(bytes / 2),
+            shares: Mutex::default(),
+        }
+    }
+
+    pub(super) fn share_of(&self, owner: ConnectionOwner) -> Arc<ClientShare> {
+        let mut shares = self.shares.lock();
+        if let Some(share) = shares.get(&owner).and_then(Weak::upgrade) {
+            return share;
+        }
+        if shares.len() == shares.capacity() {
+            shares.retain(|_, share| share.strong_count() > 0);
+        }
+        let share = Arc::new(ClientShare {
+            arriving: self.arriving.new_share(&owner),
+            finishing: self.finishing.new_share(&owner),
+            replies: Arc::default(),
+        });
+        shares.insert(owner, Arc::downgrade(&share));
+        share
+    }
+
+    /// Waits for more memory for a request that has filled its grant. Returns how many more bytes
+    /// the caller may receive. A server has no `share`.
+    pub(super) async fn extend_grant(
+        &self,
+        share: Option<&ClientShare>,
+        grant: &mut MemoryGrant,
+    ) -> usize {
+        let rest = grant.length - grant.granted;
+        let step = (3 * grant.granted)
+            .clamp(STEP_BYTES_MIN, STEP_BYTES_MAX)
+            .min(rest);
+        let (arriving, finishing) = share
+            .map(|share| (&share.arriving, &share.finishing))
+            .unzip();
+        let (permits, bytes) = tokio::select! {
+            biased;
+            permits = self.arriving.take(arriving, grant, step) => (permits, step),
+            permits = self.finishing.take(finishing, grant, rest) => (permits, rest),
         };
-        MemoryGrant { _permits: permits }
+        grant.permits.push(permits);
+        grant.granted += bytes;
+        bytes
     }
 }
 
@@ -123,40 +231,61 @@ mod tests {
 
     use super::*;
 
-    const POOL: usize = 1 << 20;
+    const POOL: usize = 64 << 20;
 
-    fn take_now(
+    fn identity(memory: &RequestMemory, number: u8) -> Arc<ClientShare> {
+        memory.share_of(ConnectionOwner::Identity(number.to_string()))
+    }
+
+    fn host(memory: &RequestMemory, number: u8) -> Arc<ClientShare> {
+        memory.share_of(ConnectionOwner::host([10, 0, 0, number].into()))
+    }
+
+    /// The grant of a whole request; `None` if it would have to wait.
+    fn receive(
         memory: &RequestMemory,
-        role: PeerRole,
-        share: Option<&MemoryLimit>,
+        share: Option<&ClientShare>,
         length: usize,
     ) -> Option<MemoryGrant> {
-        memory.take(role, share, length).now_or_never()
+        let mut grant = MemoryGrant::new(length);
+        while grant.granted < length {
+            memory.extend_grant(share, &mut grant).now_or_never()?;
+        }
+        Some(grant)
     }
 
-    #[tokio::test]
-    async fn identities_that_stall_leave_memory_for_all_others() {
-        let memory = RequestMemory::new(POOL);
-        let shares = [(); 3].map(|()| memory.new_share());
-        let of = |identity: usize, length| {
-            take_now(&memory, PeerRole::Client, Some(&shares[identity]), length)
-        };
-        let _first = of(0, 100 * POOL).unwrap();
-        assert!(of(0, 1).is_none());
-        let second = of(1, POOL).unwrap();
-        assert!(of(2, SMALL_BYTES + 1).is_none());
-        assert!(of(2, SMALL_BYTES).is_some());
-        assert!(take_now(&memory, PeerRole::Client, None, POOL / 2).is_some());
-        drop(second);
-        assert!(of(2, POOL).is_some());
+    /// Takes all that a peer can get.
+    fn exhaust(memory: &RequestMemory, share: Option<&ClientShare>) -> Vec<MemoryGrant> {
+        std::iter::from_fn(|| receive(memory, share, POOL / 64)).collect()
     }
 
-    #[tokio::test]
-    async fn servers_have_a_reserve_that_no_client_gets() {
+    #[test]
+    fn each_kind_of_peer_leaves_memory_for_the_next() {
         let memory = RequestMemory::new(POOL);
-        let _all = take_now(&memory, PeerRole::Client, None, POOL).unwrap();
-        assert!(take_now(&memory, PeerRole::Client, None, 1).is_none());
-        let _reserve = take_now(&memory, PeerRole::Server, None, POOL).unwrap();
-        assert!(take_now(&memory, PeerRole::Server, None, 1).is_none());
+        let guests = [0, 0, 1, 2].map(|number| identity(&memory, number));
+        let held = guests.each_ref().map(|share| exhaust(&memory, Some(share)));
+        assert_eq!(held.each_ref().map(Vec::len), [16, 0, 16, 0]);
+        assert!(receive(&memory, Some(&guests[3]), SMALL_BYTES).is_some());
+        let hosts = [0, 0, 1, 2].map(|number| host(&memory, number));
+        assert!(receive(&memory, Some(&hosts[0]), 2 * POOL).is_some());
+        drop(held);
+        let held = hosts.each_ref().map(|share| exhaust(&memory, Some(share)));
+        assert_eq!(held.each_ref().map(Vec::len), [48, 0, 16, 0]);
+        assert_eq!(exhaust(&memory, None).len(), 16);
+    }
+
+    #[test]
+    fn half_received_requests_that_exceed_the_memory_all_finish() {
+        let memory = RequestMemory::new(POOL);
+        let shares = [Some(identity(&memory, 0)), Some(host(&memory, 0)), None];
+        let grants = (1..100).map(|megabytes| MemoryGrant::new(megabytes << 20));
+        let mut open: Vec<_> = grants.zip(shares.iter().cycle()).collect();
+        while !open.is_empty() {
+            let steps = open.iter_mut().filter_map(|(grant, share)| {
+                memory.extend_grant(share.as_deref(), grant).now_or_never()
+            });
+            assert!(steps.count() > 0, "deadlock");
+            open.retain(|(grant, _)| grant.granted < grant.length);
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The trace that a received request belongs to.
 
 use bytes::Bytes;
-use eggs_proto::{TRACE_STEPS_MAX, TraceField, TraceId};
+use eggs_proto::{RequestOrigin, TRACE_STEPS_MAX, TraceField};
 use eggs_trace::{StepRecorder, TraceContext};
 
 /// The trace of a request.
@@ -13,26 +13,24 @@ pub(super) struct RequestTrace {
 }
 
 impl RequestTrace {
-    /// Removes the id of the trace from the beginning of a request.
+    /// Removes the ids of trace and user from the beginning of a request.
     pub(super) fn take(field: TraceField, body: &mut Bytes) -> Self {
         if field == TraceField::Absent {
             return Self::default();
         }
-        // The header was refused unless the body has room for an id.
-        let Some(id) = TraceId::read(body) else {
+        // The header was refused unless the body has room for them.
+        let Some(origin) = RequestOrigin::read(body) else {
             return Self::default();
         };
-        *body = body.slice(TraceId::BYTES..);
-        if field == TraceField::Id {
-            return Self {
-                context: TraceContext::new(id),
-                recorder: None,
-            };
-        }
-        let (context, recorder) = TraceContext::recording(id, TRACE_STEPS_MAX);
-        Self {
-            context,
-            recorder: Some(recorder),
-        }
+        *body = body.slice(RequestOrigin::BYTES..);
+        let (context, recorder) = match origin.trace {
+            Some(id) if field == TraceField::Steps => {
+                let (context, recorder) = TraceContext::recording(id, TRACE_STEPS_MAX);
+                (context, Some(recorder))
+            }
+            id => (id.map(TraceContext::new).unwrap_or_default(), None),
+        };
+        let context = context.for_user(origin.uid);
+        Self { context, recorder }
     }
 }

@@ -5,14 +5,12 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use eggs_proto::hello::Secret;
-use eggs_rpc::{Client, ClientLimits, Credentials, Delivery, RpcError, Server, ServerLimits};
+use eggs_rpc::{Client, ClientLimits, Delivery, RpcError, Server, ServerLimits, test_cluster};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::common::{
-    LOCAL, LONG, RequestMode, Scripted, ask, client, cluster, serve, serve_at, serve_with_mode,
-    until,
+    LOCAL, LONG, RequestMode, Scripted, ask, client, serve, serve_at, serve_with_mode, until,
 };
 
 /// A proxy. Dropping it breaks the connections on both sides.
@@ -128,18 +126,11 @@ async fn too_many_connections_are_turned_away() {
 }
 
 #[tokio::test]
-async fn strangers_and_impostors_are_refused() {
+async fn credentials_of_another_cluster_are_refused() {
     let server = serve(ServerLimits::default());
-    let wrong = Secret::new([1; 32]);
-    let strangers = [
-        Credentials::client(wrong.clone()),
-        Credentials::server(wrong),
-        // A client secret is no server credential.
-        Credentials::server(cluster().derive_client()),
-        // The cluster secret is no client credential.
-        Credentials::client(cluster()),
-    ];
-    for credentials in strangers {
+    let other = eggs_rpc::CertifiedKey::found_cluster().unwrap();
+    for name in ["client", "gc0"] {
+        let credentials = other.issue(name.parse().unwrap()).unwrap().into();
         let stranger = Client::new(credentials, "stranger", ClientLimits::default());
         let error = ask(&stranger, server.address, LONG, "echo")
             .await
@@ -151,8 +142,8 @@ async fn strangers_and_impostors_are_refused() {
 }
 
 #[tokio::test]
-async fn a_server_needs_the_cluster_secret() {
-    let credentials = Credentials::client(cluster().derive_client());
+async fn a_server_needs_the_credential_of_a_process() {
+    let credentials = test_cluster::named("client");
     let handler = std::sync::Arc::new(Scripted::new(RequestMode::Spawned));
     let result = Server::bind(LOCAL, credentials, ServerLimits::default(), handler);
     assert!(result.is_err());
@@ -175,7 +166,7 @@ async fn peers_with_another_protocol_are_recognized() {
     let error = ask(&client(ClientLimits::default()), address, LONG, "echo")
         .await
         .unwrap_err();
-    assert!(matches!(error, RpcError::Version { .. }), "{error}");
+    assert!(error.to_string().contains("TLS failed"), "{error}");
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use eggs_proto::{BODY_BYTES_MAX, MessageKind, PAYLOAD_BYTES_MAX};
-use eggs_rpc::{ClientLimits, Credentials, Delivery, Reply, RpcError, ServerLimits};
+use eggs_rpc::{ClientLimits, Delivery, Reply, RpcError, ServerLimits, test_cluster};
 
 use crate::common::{self, LONG, ask, client, serve, until};
 
@@ -15,7 +15,7 @@ async fn an_answer_comes_back() {
     let reply = client
         .call(
             server.address,
-            MessageKind::Shard,
+            MessageKind::Block,
             LONG,
             Bytes::from_static(b"echo"),
             Bytes::from_static(b"payload"),
@@ -47,7 +47,7 @@ async fn a_payload_in_parts_arrives_in_one_piece() {
         let whole = parts.concat();
         let body = Bytes::from_static(b"echo");
         let reply = client
-            .call(server.address, MessageKind::Shard, LONG, body, parts)
+            .call(server.address, MessageKind::Block, LONG, body, parts)
             .await
             .unwrap();
         assert!(reply.payload[..] == whole[..], "{} bytes", whole.len());
@@ -58,7 +58,7 @@ async fn a_payload_in_parts_arrives_in_one_piece() {
 async fn both_roles_are_told_apart() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
-    let credentials = Credentials::server(common::cluster());
+    let credentials = test_cluster::operator();
     let peer = eggs_rpc::Client::new(credentials, "peer", ClientLimits::default());
     let as_client = ask(&client, server.address, LONG, "role").await.unwrap();
     let as_server = ask(&peer, server.address, LONG, "role").await.unwrap();

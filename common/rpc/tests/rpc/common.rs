@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use eggs_proto::hello::{PeerRole, Secret};
+use eggs_proto::hello::{PeerRole, WireProtection};
 use eggs_proto::{AdmissionVerdict, ClientIdentity, MessageKind};
 use eggs_rpc::{
-    Answer, Client, ClientLimits, Credentials, Encryption, Handler, Peer, Reply, Request, RpcError,
+    Answer, Client, ClientLimits, Credentials, Handler, Peer, Reply, Request, RpcError,
+    test_cluster,
 };
 use eggs_rpc::{Server, ServerLimits};
 use tokio::sync::Semaphore;
@@ -20,10 +21,6 @@ pub const LOCAL: SocketAddr =
     SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 /// Time-out that is long enough for a busy machine.
 pub const LONG: Duration = Duration::from_secs(30);
-
-pub fn cluster() -> Secret {
-    Secret::new([42; 32])
-}
 
 /// How a server runs requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +35,7 @@ pub enum RequestMode {
 /// `hold…` first waits for a permit of `gate`, and `panic` panics. `role` returns the role of the
 /// peer, `identity` the name of its identity, `task` returns the id of the current task, and `busy`
 /// occupies the thread for some milliseconds. `trace` returns the id of the trace and records a
-/// step.
+/// step. `uid` returns the user id.
 pub struct Scripted {
     pub started: AtomicUsize,
     pub finished: AtomicUsize,
@@ -86,6 +83,7 @@ impl Handler for Scripted {
                     .into()
             }
             (b"trace", _) => format!("{:?}", eggs_trace::current_id()).into(),
+            (b"uid", _) => format!("{:?}", eggs_trace::current_uid()).into(),
             (b"task", _) => tokio::task::id().to_string().into(),
             (_, PeerRole::Client | PeerRole::Server) => request.body,
         };
@@ -129,35 +127,63 @@ pub fn serve(limits: ServerLimits) -> Running {
 }
 
 pub fn serve_at(address: SocketAddr, limits: ServerLimits) -> Running {
-    start(address, limits, RequestMode::Spawned, Encryption::default())
+    start(
+        address,
+        limits,
+        RequestMode::Spawned,
+        test_cluster::named("blocks0"),
+        WireProtection::Encrypted,
+    )
 }
 
 /// Starts a server that runs requests in this way.
 pub fn serve_with_mode(mode: RequestMode, limits: ServerLimits) -> Running {
-    start(LOCAL, limits, mode, Encryption::default())
+    start(
+        LOCAL,
+        limits,
+        mode,
+        test_cluster::named("blocks0"),
+        WireProtection::Encrypted,
+    )
 }
 
-/// Starts a server that encrypts these connections.
-pub fn serve_encrypting(encryption: Encryption) -> Running {
-    let limits = ServerLimits::default();
-    start(LOCAL, limits, RequestMode::Spawned, encryption)
+/// Starts a server whose clients go on in the clear, so that a test can write frames itself.
+pub fn serve_clear(limits: ServerLimits) -> Running {
+    start(
+        LOCAL,
+        limits,
+        RequestMode::Spawned,
+        test_cluster::named("blocks0"),
+        WireProtection::Clear,
+    )
+}
+
+/// Starts a server with these credentials.
+pub fn serve_as(own: Credentials) -> Running {
+    start(
+        LOCAL,
+        ServerLimits::default(),
+        RequestMode::Spawned,
+        own,
+        WireProtection::Encrypted,
+    )
+}
+
+pub fn client_as(own: Credentials) -> Client {
+    Client::new(own, "test", ClientLimits::default())
 }
 
 fn start(
     address: SocketAddr,
     limits: ServerLimits,
     mode: RequestMode,
-    encryption: Encryption,
+    own: Credentials,
+    protection: WireProtection,
 ) -> Running {
     let handler = Arc::new(Scripted::new(mode));
-    let server = Server::bind(
-        address,
-        Credentials::server(cluster()),
-        limits,
-        handler.clone(),
-    )
-    .unwrap()
-    .encrypting(encryption);
+    let server = Server::bind(address, own, limits, handler.clone())
+        .unwrap()
+        .protecting_clients(protection);
     let (address, stop) = (server.local_addr(), CancellationToken::new());
     let task = tokio::spawn(server.run(stop.clone()));
     Running {
@@ -169,11 +195,7 @@ fn start(
 }
 
 pub fn client(limits: ClientLimits) -> Client {
-    Client::new(
-        Credentials::client(cluster().derive_client()),
-        "test",
-        limits,
-    )
+    Client::new(test_cluster::named("client"), "test", limits)
 }
 
 pub async fn ask(

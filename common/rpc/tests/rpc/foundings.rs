@@ -6,15 +6,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_proto::MessageKind;
 use eggs_proto::founding::{Founding, FoundingPart, FoundingRule};
-use eggs_rpc::{Client, ClientLimits, Credentials, FoundingGate, Server, ServerLimits};
+use eggs_rpc::{
+    Client, ClientLimits, Credentials, FoundingGate, Server, ServerLimits, test_cluster,
+};
 use tokio_util::sync::CancellationToken;
 
-use crate::common::{LOCAL, LONG, RequestMode, Scripted, cluster};
+use crate::common::{LOCAL, LONG, RequestMode, Scripted};
 
 const BOUND: FoundingRule = FoundingRule::Bound { invited: None };
 
-fn serve(gate: &FoundingGate) -> SocketAddr {
-    let credentials = Credentials::server(cluster()).behind(gate);
+fn serve(name: &str, gate: &FoundingGate) -> SocketAddr {
+    let credentials = test_cluster::named(name).behind(gate);
     let handler = Arc::new(Scripted::new(RequestMode::Spawned));
     let server = Server::bind(LOCAL, credentials, ServerLimits::default(), handler).unwrap();
     let address = server.local_addr();
@@ -27,12 +29,12 @@ fn client(credentials: Credentials) -> Client {
 }
 
 fn server_client(gate: &FoundingGate) -> Client {
-    client(Credentials::server(cluster()).behind(gate))
+    client(test_cluster::named("shuckle1").behind(gate))
 }
 
 async fn is_served(client: &Client, address: SocketAddr) -> bool {
     let body = Bytes::from_static(b"echo");
-    let call = client.call(address, MessageKind::Block, LONG, body, Bytes::new());
+    let call = client.call(address, MessageKind::Unknown, LONG, body, Bytes::new());
     call.await.is_ok()
 }
 
@@ -41,9 +43,12 @@ async fn a_block_server_refuses_the_old_founding_on_open_connections_and_after_a
     let dir = tempfile::tempdir().unwrap();
     let write = |path: &std::path::Path, bytes: &[u8]| std::fs::write(path, bytes);
     let start = || FoundingGate::in_directory(dir.path(), FoundingRule::Follows, write).unwrap();
-    let (address, recovered) = (serve(&start()), Founding::default().after_recovery(1));
+    let (address, recovered) = (
+        serve("blocks0", &start()),
+        Founding::default().after_recovery(1),
+    );
     let old = server_client(&FoundingGate::in_memory(Founding::default(), BOUND));
-    let user = client(Credentials::client(cluster().derive_client()));
+    let user = client(test_cluster::named("client"));
     assert!(is_served(&old, address).await && is_served(&user, address).await);
     let new = server_client(&FoundingGate::in_memory(recovered, BOUND));
     assert!(is_served(&new, address).await);
@@ -52,7 +57,7 @@ async fn a_block_server_refuses_the_old_founding_on_open_connections_and_after_a
     assert!(is_served(&user, address).await, "clients notice nothing");
 
     let (address, lost) = (
-        serve(&start()),
+        serve("blocks0", &start()),
         FoundingGate::in_memory(Founding::default(), BOUND),
     );
     assert!(!is_served(&server_client(&lost), address).await);
@@ -61,12 +66,14 @@ async fn a_block_server_refuses_the_old_founding_on_open_connections_and_after_a
 }
 
 #[tokio::test]
-async fn only_a_server_supersedes_a_server_which_then_serves_no_client() {
+async fn a_metadata_server_supersedes_another_but_no_client_or_block_server_does() {
     let lost = FoundingGate::in_memory(Founding::default(), BOUND);
     let newer = FoundingGate::in_memory(Founding::default().after_recovery(1), BOUND);
-    let (address, credentials) = (serve(&lost), Credentials::client(cluster().derive_client()));
+    let (address, credentials) = (serve("shuckle0", &lost), test_cluster::named("client"));
     let hostile = client(credentials.behind(&newer));
     assert!(is_served(&hostile, address).await);
+    let unsealed = client(test_cluster::named("blocks0").behind(&newer));
+    assert!(!is_served(&unsealed, address).await);
     assert_eq!(lost.record().part, FoundingPart::Member);
     assert!(!is_served(&server_client(&newer), address).await);
     assert_eq!(lost.record().part, FoundingPart::Superseded);

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use eggs_proto::hello::{Challenge, Confirm, Hello, Nonces, PeerRole, Side};
+use eggs_proto::hello::Hello;
 use eggs_proto::{BODY_BYTES_MAX, Direction, HEADER_BYTES, Header, MessageKind, TraceField};
 use eggs_rpc::{ClientLimits, ServerLimits};
 use proptest::prelude::*;
@@ -11,7 +11,7 @@ use proptest::test_runner::{Config, TestRunner};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::common::{LONG, ask, client, cluster, serve, until};
+use crate::common::{LONG, ask, client, serve_clear as serve, until};
 
 fn frame(kind: MessageKind, request: u64, body: &[u8]) -> Vec<u8> {
     let header = Header {
@@ -35,12 +35,11 @@ async fn answer(stream: &mut TcpStream) -> Option<(Header, Vec<u8>)> {
     Some((header, body))
 }
 
-fn hello(role: PeerRole) -> Vec<u8> {
+fn hello() -> Vec<u8> {
     let hello = Hello {
         version_min: eggs_proto::PROTOCOL_VERSION,
         version_max: eggs_proto::PROTOCOL_VERSION,
-        role,
-        nonce: [5; 16],
+        founding: None,
         program: "raw".into(),
     };
     frame(MessageKind::Hello, 0, &postcard::to_stdvec(&hello).unwrap())
@@ -48,23 +47,14 @@ fn hello(role: PeerRole) -> Vec<u8> {
 
 /// Returns a connection after a correct handshake. The test sends all further bytes itself.
 async fn greeted(address: std::net::SocketAddr) -> TcpStream {
-    let mut stream = TcpStream::connect(address).await.unwrap();
-    stream.write_all(&hello(PeerRole::Client)).await.unwrap();
-    let (_, body) = answer(&mut stream).await.unwrap();
-    let challenge: Challenge = postcard::from_bytes(&body).unwrap();
-    let nonces = Nonces {
-        connecting: [5; 16],
-        accepting: challenge.nonce,
-    };
-    let secret = cluster().derive_client();
-    let proof = secret.prove(Side::Connecting, PeerRole::Client, &nonces);
-    let confirm = postcard::to_stdvec(&Confirm { proof }).unwrap();
-    stream
-        .write_all(&frame(MessageKind::Hello, 1, &confirm))
+    let client = client(ClientLimits::default());
+    let socket = client
+        .connect_detached(address.into(), MessageKind::Block)
         .await
-        .unwrap();
-    answer(&mut stream).await.unwrap();
-    stream
+        .unwrap()
+        .socket;
+    socket.set_nonblocking(true).unwrap();
+    TcpStream::from_std(socket).unwrap()
 }
 
 async fn is_closed(stream: &mut TcpStream) -> bool {
@@ -74,7 +64,7 @@ async fn is_closed(stream: &mut TcpStream) -> bool {
 }
 
 #[tokio::test]
-async fn only_proof_opens_a_connection() {
+async fn only_tls_opens_a_connection() {
     let server = serve(ServerLimits {
         handshake_ms: 100,
         ..ServerLimits::default()
@@ -87,58 +77,10 @@ async fn only_proof_opens_a_connection() {
         .await
         .unwrap();
     assert!(is_closed(&mut stream).await);
-    // A request instead of the proof.
-    let mut stream = connect().await;
-    stream.write_all(&hello(PeerRole::Server)).await.unwrap();
-    answer(&mut stream).await.unwrap();
-    stream
-        .write_all(&frame(MessageKind::Block, 1, b"echo"))
-        .await
-        .unwrap();
-    assert!(is_closed(&mut stream).await);
-    // A server proof with the client secret.
-    let mut stream = connect().await;
-    stream.write_all(&hello(PeerRole::Server)).await.unwrap();
-    let (_, body) = answer(&mut stream).await.unwrap();
-    let challenge: Challenge = postcard::from_bytes(&body).unwrap();
-    let nonces = Nonces {
-        connecting: [5; 16],
-        accepting: challenge.nonce,
-    };
-    let secret = cluster().derive_client();
-    let proof = secret.prove(Side::Connecting, PeerRole::Server, &nonces);
-    let confirm = postcard::to_stdvec(&Confirm { proof }).unwrap();
-    stream
-        .write_all(&frame(MessageKind::Hello, 1, &confirm))
-        .await
-        .unwrap();
-    stream
-        .write_all(&frame(MessageKind::Block, 2, b"echo"))
-        .await
-        .unwrap();
-    assert!(is_closed(&mut stream).await);
-    // The server's own proof, reflected.
-    let mut stream = connect().await;
-    stream.write_all(&hello(PeerRole::Client)).await.unwrap();
-    let (_, body) = answer(&mut stream).await.unwrap();
-    let Challenge { proof, .. } = postcard::from_bytes(&body).unwrap();
-    let confirm = postcard::to_stdvec(&Confirm { proof }).unwrap();
-    stream
-        .write_all(&frame(MessageKind::Hello, 1, &confirm))
-        .await
-        .unwrap();
-    stream
-        .write_all(&frame(MessageKind::Block, 2, b"echo"))
-        .await
-        .unwrap();
-    assert!(is_closed(&mut stream).await);
-    // No bytes at all, and an oversized hello.
+    // No bytes at all, and a hello without TLS.
     assert!(is_closed(&mut connect().await).await);
     let mut stream = connect().await;
-    stream
-        .write_all(&frame(MessageKind::Hello, 0, &[0; 5000]))
-        .await
-        .unwrap();
+    stream.write_all(&hello()).await.unwrap();
     assert!(is_closed(&mut stream).await);
     assert_eq!(server.handler.started.load(Ordering::SeqCst), 0);
 }
@@ -153,8 +95,8 @@ async fn slow_handshakes_do_not_keep_others_out() {
     let mut loris = Vec::new();
     for _ in 0..6 {
         let mut stream = TcpStream::connect(server.address).await.unwrap();
-        // The server may have closed it already.
-        let _ = stream.write_all(&hello(PeerRole::Client)[..10]).await;
+        // The beginning of a record of TLS. The server may have closed the connection already.
+        let _ = stream.write_all(&[22, 3]).await;
         loris.push(stream);
     }
     assert!(is_closed(&mut loris[0]).await);
@@ -166,25 +108,6 @@ async fn slow_handshakes_do_not_keep_others_out() {
             .body,
         "echo"
     );
-}
-
-#[tokio::test]
-async fn no_common_version_is_said() {
-    let server = serve(ServerLimits::default());
-    let mut stream = TcpStream::connect(server.address).await.unwrap();
-    let hello = Hello {
-        version_min: 7,
-        version_max: 9,
-        role: PeerRole::Client,
-        nonce: [5; 16],
-        program: "from the future".into(),
-    };
-    let hello = frame(MessageKind::Hello, 0, &postcard::to_stdvec(&hello).unwrap());
-    stream.write_all(&hello).await.unwrap();
-    let (_, body) = answer(&mut stream).await.unwrap();
-    let challenge: Challenge = postcard::from_bytes(&body).unwrap();
-    assert_eq!(challenge.version, eggs_proto::PROTOCOL_VERSION);
-    assert!(is_closed(&mut stream).await);
 }
 
 #[tokio::test]
@@ -201,7 +124,7 @@ async fn an_oversized_frame_or_a_second_hello_closes() {
         body_bytes: 0,
         ..header
     };
-    for bad in [oversized, answer.encode().to_vec(), hello(PeerRole::Client)] {
+    for bad in [oversized, answer.encode().to_vec(), hello()] {
         let mut stream = greeted(server.address).await;
         stream.write_all(&bad).await.unwrap();
         assert!(is_closed(&mut stream).await);
@@ -222,7 +145,6 @@ async fn a_peer_that_stops_in_the_middle_of_a_frame_is_given_up() {
         .write_all(&request[..request.len() / 2])
         .await
         .unwrap();
-    // This connection holds the whole memory budget, but only until its time-out.
     let client = client(ClientLimits::default());
     assert_eq!(
         ask(&client, server.address, LONG, "echo")

@@ -1,17 +1,13 @@
-//! Restricted clients prove the secret of their identity, which nothing but the cluster secret
-//! gives.
+//! Restricted clients prove their identity with their certificate.
 
 use std::sync::atomic::Ordering;
 
-use eggs_proto::hello::Secret;
 use eggs_proto::{
     AccessRight, AdmissionVerdict, ClientIdentity, IdentityRoot, InodeId, RenewalRule, Time,
 };
-use eggs_rpc::{
-    Client, ClientLimits, Credentials, Delivery, IdentityCredential, RpcError, ServerLimits,
-};
+use eggs_rpc::{Client, ClientLimits, Delivery, RpcError, ServerLimits, test_cluster};
 
-use crate::common::{LONG, ask, cluster, serve};
+use crate::common::{LONG, ask, serve};
 
 fn identity() -> ClientIdentity {
     ClientIdentity {
@@ -28,22 +24,27 @@ fn identity() -> ClientIdentity {
     }
 }
 
-/// A client that claims an identity with some secret.
-fn restricted(identity: ClientIdentity, secret: Secret) -> Client {
-    let credential = IdentityCredential {
-        identity,
-        root_names: vec!["root".into()],
-        secret,
+fn restricted(identity: ClientIdentity) -> Client {
+    Client::new(
+        test_cluster::restricted(identity),
+        "restricted",
+        ClientLimits::default(),
+    )
+}
+
+/// A client with a valid identity of this name.
+pub fn guest(name: &str) -> Client {
+    let identity = ClientIdentity {
+        name: name.into(),
+        ..identity()
     };
-    let credentials = Credentials::restricted(credential);
-    Client::new(credentials, "restricted", ClientLimits::default())
+    restricted(identity)
 }
 
 #[tokio::test]
 async fn a_server_knows_the_identity_of_its_client() {
     let server = serve(ServerLimits::default());
-    let secret = cluster().derive_identity(&identity());
-    let client = restricted(identity(), secret);
+    let client = restricted(identity());
     let told = ask(&client, server.address, LONG, *b"identity").await;
     assert_eq!(&told.unwrap().body[..], b"team-a");
 }
@@ -57,7 +58,7 @@ async fn an_identity_takes_neither_all_connections_nor_all_memory() {
     });
     let (address, mut guests) = (server.address, Vec::new());
     for _ in 0..4 {
-        let guest = restricted(identity(), cluster().derive_identity(&identity()));
+        let guest = restricted(identity());
         ask(&guest, address, LONG, "echo").await.unwrap();
         guests.push(guest);
     }
@@ -73,44 +74,13 @@ async fn an_identity_takes_neither_all_connections_nor_all_memory() {
 }
 
 #[tokio::test]
-async fn changed_identities_and_those_of_other_clusters_are_refused() {
-    let server = serve(ServerLimits::default());
-    let refused = async |identity, secret| {
-        let client = restricted(identity, secret);
-        let answer = ask(&client, server.address, LONG, *b"identity").await;
-        matches!(answer, Err(RpcError::Unauthorized { .. }))
-    };
-    let secret = cluster().derive_identity(&identity());
-    let mut changed = vec![identity(); 5];
-    changed[0].name.push('b');
-    changed[1].serial += 1;
-    changed[2].roots[0].right = AccessRight::Write;
-    changed[3].uids.push(1);
-    changed[4].expires = Time(u64::MAX - 1);
-    for changed in changed {
-        assert!(
-            refused(changed.clone(), secret.clone()).await,
-            "{changed:?}"
-        );
-    }
-    let other = Secret::new([1; 32]).derive_identity(&identity());
-    assert!(refused(identity(), other).await);
-    // The secret of unrestricted clients gives no identity, and the other way round.
-    assert!(refused(identity(), cluster().derive_client()).await);
-    let client = Client::new(Credentials::client(secret), "test", ClientLimits::default());
-    let answer = ask(&client, server.address, LONG, *b"identity").await;
-    assert!(matches!(answer, Err(RpcError::Unauthorized { .. })));
-}
-
-#[tokio::test]
 async fn an_expired_credential_is_refused_with_the_reason() {
     let server = serve(ServerLimits::default());
     let expired = ClientIdentity {
         expires: Time(1),
         ..identity()
     };
-    let secret = cluster().derive_identity(&expired);
-    let client = restricted(expired, secret);
+    let client = restricted(expired);
     let error = ask(&client, server.address, LONG, *b"identity").await;
     let error = error.unwrap_err();
     assert_eq!(error.delivery(), Delivery::NotExecuted);
@@ -123,8 +93,7 @@ async fn an_expired_credential_is_refused_with_the_reason() {
 #[tokio::test]
 async fn a_revocation_closes_open_connections() {
     let server = serve(ServerLimits::default());
-    let secret = cluster().derive_identity(&identity());
-    let client = restricted(identity(), secret);
+    let client = restricted(identity());
     ask(&client, server.address, LONG, *b"identity")
         .await
         .unwrap();

@@ -6,9 +6,11 @@ mod common;
 
 mod breakage;
 mod calls;
+mod certificates;
 mod encrypted;
 mod foundings;
 mod hostile;
 mod identities;
 mod inline_requests;
+mod stalling;
 mod traces;

@@ -39,6 +39,17 @@ async fn the_id_reaches_the_handler_and_steps_come_back() {
 }
 
 #[tokio::test]
+async fn a_request_names_its_user_or_else_that_of_the_process() {
+    let server = serve_with_mode(RequestMode::Spawned, ServerLimits::default());
+    let client = client(ClientLimits::default());
+    let asked = || ask(&client, server.address, LONG, "uid");
+    let named = TraceContext::default().for_user(1234).scope(asked()).await;
+    assert_eq!(named.unwrap().body, "Some(1234)");
+    let own = rustix::process::geteuid().as_raw();
+    assert_eq!(asked().await.unwrap().body, format!("Some({own})"));
+}
+
+#[tokio::test]
 async fn a_failed_attempt_is_a_step_with_its_cause() {
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = closed.local_addr().unwrap();

@@ -31,6 +31,7 @@ fn count(world: &World, dir: InodeId) -> QuotaCharge {
         QuotaCharge {
             bytes: sum.bytes + one.bytes,
             files: sum.files + one.files,
+            old_bytes: 0,
         }
     })
 }
@@ -49,7 +50,11 @@ fn size(world: &World, inode: InodeId) -> QuotaCharge {
         Ok(ShardReply::Attributes(found)) => found.size.into(),
         other => panic!("{other:?}"),
     };
-    QuotaCharge { bytes, files: 1 }
+    QuotaCharge {
+        bytes,
+        files: 1,
+        old_bytes: 0,
+    }
 }
 
 /// Whether a directory is another one or below it, found from above.
@@ -101,6 +106,7 @@ fn some_quotas(forest: &mut Forest) -> Vec<Quota> {
             let limits = QuotaLimits {
                 bytes_max: Some(used.bytes as u64 + more),
                 files_max: Some(used.files + more % 4),
+                counts_old: false,
             };
             quotas.push(Quota { dir, limits });
         }
@@ -119,6 +125,7 @@ fn some_demand(forest: &mut Forest) -> QuotaDemand {
             charge: QuotaCharge {
                 bytes: forest.random.below(300) as u128,
                 files: 1,
+                old_bytes: 0,
             },
         },
     }

@@ -14,8 +14,8 @@ mod waiters;
 use std::sync::Arc;
 
 use eggs_cdc::{CDC_TABLES, CdcMachine};
-use eggs_cluster::QuotaWatch;
 use eggs_cluster::access::AccessWatch;
+use eggs_cluster::{QuotaWatch, RetentionWatch};
 use eggs_proto::{GroupId, ProcessRole};
 use eggs_raft::GroupSpec;
 
@@ -46,6 +46,7 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
         fault: parts.fault.clone(),
         pause: TransactionPause::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
+        retention: RetentionWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),
         cluster: parts.host.cluster.clone(),
     };

@@ -5,12 +5,15 @@ use std::time::Instant;
 
 use eggs_cdc::{CdcAnswer, CdcCommand};
 use eggs_cluster::access::{AccessWatch, AuditLog, needs};
-use eggs_cluster::{ClusterClient, Deadline, QuotaDemand, QuotaVerdict, QuotaWatch};
+use eggs_cluster::{
+    ClusterClient, Deadline, QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch,
+};
 use eggs_host::{not_proposed, not_read};
 use eggs_machine::Command;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::meta::MetaReply;
+use eggs_proto::retention::RetentionDemand;
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, GroupId, MessageKind, Refusal, RequestId, decode_request,
 };
@@ -35,6 +38,7 @@ pub(super) struct CdcService {
     pub fault: FaultBox,
     pub pause: TransactionPause,
     pub quotas: QuotaWatch,
+    pub retention: RetentionWatch,
     pub access: AccessWatch,
     pub cluster: ClusterClient,
 }
@@ -174,6 +178,10 @@ impl CdcService {
             let leader = group.leader();
             return Err(CallError::NotLeader { leader });
         }
+        let retention = match RetentionDemand::of_transaction(&operation) {
+            Some(demand) => Box::pin(self.retention.check(&demand, Deadline::at(deadline))).await?,
+            None => None,
+        };
         if self.pause.pass(deadline).await == PauseGate::Shut {
             return Err(CallError::Deadline);
         }
@@ -182,7 +190,7 @@ impl CdcService {
             None => QuotaVerdict::Fits,
         };
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
-        let begin = match admit(operation.growth(), role, group.space(), quota) {
+        let begin = match admit(operation.growth(), role, group.space(), retention.or(quota)) {
             Admission::RefuseInLog(refusal) => CdcCommand::Refuse { id, refusal },
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
             Admission::Propose => CdcCommand::Begin { id, operation },

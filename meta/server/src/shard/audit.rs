@@ -10,7 +10,7 @@ use super::service::{RequestContext, ShardService};
 use crate::audited_change::AuditedChange;
 
 impl ShardService {
-    /// Answers a request, and logs it if it changes an audited directory.
+    /// Answers a request, and logs it if it changes or reads an audited directory.
     pub(super) async fn answer_audited(
         &self,
         node: &Node,
@@ -36,7 +36,9 @@ impl ShardService {
             | ShardRequest::AwaitRecall(_) => None,
         };
         let Some(change) = change else {
-            return answer.await;
+            let reply = answer.await?;
+            self.log_read(node, peer, &request, &reply).await?;
+            return Ok(reply);
         };
         let group = node
             .group(GroupId::of_shard(shard))

@@ -3,11 +3,12 @@
 
 use std::time::Duration;
 
-use eggs_cluster::{QuotaDemand, QuotaVerdict};
+use eggs_cluster::{Deadline, QuotaDemand, QuotaVerdict};
 use eggs_host::not_proposed;
 use eggs_machine::{Command, StoreRead};
 use eggs_proto::damage::DataNews;
 use eggs_proto::hello::PeerRole;
+use eggs_proto::retention::RetentionDemand;
 use eggs_proto::shard::{ReportTrees, ShardChange, ShardQuery, ShardReply, Touched};
 use eggs_proto::{
     CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, ShardId, Time, decode, encode,
@@ -16,7 +17,7 @@ use eggs_raft::Group;
 use eggs_rpc::clock;
 use eggs_shard::leader::{Admission, admit};
 use eggs_shard::trees::{GATHER, GATHER_QUOTA};
-use eggs_shard::{PrepareContext, ShardCommand, quota_charge};
+use eggs_shard::{PrepareContext, ShardCommand, lock_demand, quota_charge};
 
 use super::data_news::WatchedChange;
 use super::schemes::{of_root, sets_root_policy, stored_by};
@@ -34,6 +35,7 @@ impl ShardService {
         (id, change): (RequestId, ShardChange),
     ) -> CallResult<ShardReply> {
         clock::wait_for_date().await;
+        let retention = self.check_retention(group, shard, caller, &change).await?;
         let now = clock::date();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
         let watched = WatchedChange::of(&change);
@@ -41,7 +43,7 @@ impl ShardService {
         let gather = self.gather_time(&change, charged);
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
         let growth = eggs_shard::growth(&change);
-        let command = match admit(growth, caller.origin, group.space(), quota) {
+        let command = match admit(growth, caller.origin, group.space(), retention.or(quota)) {
             Admission::RefuseInLog(refusal) => ShardCommand::refused(refusal),
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
             Admission::Propose => {
@@ -76,6 +78,31 @@ impl ShardService {
             self.note_root_policy(group, shard, caller);
         }
         Ok(reply)
+    }
+
+    /// Returns the refusal of a change that would end old versions early (ADR 82).
+    async fn check_retention(
+        &self,
+        group: &Group,
+        shard: ShardId,
+        caller: RequestContext,
+        change: &ShardChange,
+    ) -> CallResult<Option<Refusal>> {
+        let mut demand = match caller.origin {
+            PeerRole::Client => RetentionDemand::of_policy(change),
+            PeerRole::Server => None,
+        };
+        if demand.is_none() && self.retention.may_have_locks() {
+            let steady = group.clock().steady;
+            demand = group
+                .read_local(|store| lock_demand(shard, store, change, steady))
+                .map_err(|fault| self.fault.report(&fault))?;
+        }
+        let Some(demand) = demand else {
+            return Ok(None);
+        };
+        // In a box, because other changes must not pay for its size.
+        Box::pin(self.retention.check(&demand, Deadline::at(caller.deadline))).await
     }
 
     /// Checks a change against the quotas above its directory. Also returns that directory.

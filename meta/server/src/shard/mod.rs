@@ -2,6 +2,7 @@
 
 mod access;
 mod audit;
+mod audited_read;
 mod change;
 mod data_news;
 mod disk_shares;
@@ -15,7 +16,7 @@ mod tree_totals;
 use std::sync::Arc;
 
 use eggs_cluster::access::AccessWatch;
-use eggs_cluster::{QuotaWatch, report_schemes};
+use eggs_cluster::{QuotaWatch, RetentionWatch, report_schemes};
 use eggs_proto::{GroupId, ProcessRole, ShardId};
 use eggs_raft::GroupSpec;
 use eggs_shard::{ShardMachine, TABLES};
@@ -44,6 +45,7 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
         schemes: SchemesInUse::default(),
         news: DataReporter::default(),
         quotas: QuotaWatch::new(parts.host.cluster.clone()),
+        retention: RetentionWatch::new(parts.host.cluster.clone()),
         access: AccessWatch::new(parts.host.cluster.clone()),
         leaders: ShardLeaders::default(),
     };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use eggs_cluster::access::{AccessWatch, AuditLog};
-use eggs_cluster::{ClusterClient, QuotaWatch};
+use eggs_cluster::{ClusterClient, QuotaWatch, RetentionWatch};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
@@ -38,6 +38,8 @@ pub(super) struct ShardService {
     pub changed: ChangedShards,
     /// Quotas of directories.
     pub quotas: QuotaWatch,
+    /// Snapshot policies and retention locks.
+    pub retention: RetentionWatch,
     /// Rights of restricted clients.
     pub access: AccessWatch,
     /// Directory leases and recalls of drafts.

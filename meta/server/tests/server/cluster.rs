@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_meta_server::{InitialMembership, RunningServer, ServerConfig, start_cdc, start_shard};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, EntryName};
-use eggs_proto::hello::Secret;
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
@@ -19,8 +18,7 @@ use eggs_proto::{
 };
 use eggs_raft::Timing;
 use eggs_rpc::{
-    Answer, Bulk, Client, ClientLimits, Credentials, Encryption, Handler, IdentityCredential, Peer,
-    Request, Server, ServerLimits,
+    Answer, Bulk, Client, ClientLimits, Handler, Peer, Request, Server, ServerLimits, test_cluster,
 };
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -37,7 +35,6 @@ pub const ATTRIBUTES: NewAttributes = NewAttributes {
 };
 /// The client in the ids of all changes.
 pub const CLIENT: u64 = 4711;
-const SECRET: Secret = Secret::new([9; 32]);
 /// Enough for a busy machine; reached only by failures.
 pub const LONG: Duration = Duration::from_secs(60);
 
@@ -71,6 +68,7 @@ impl FakeRegistry {
 impl Handler for FakeRegistry {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
         let answer: CallResult<RegistryReply> = match decode(&request.body) {
+            _ if request.kind == MessageKind::Authority => Err(CallError::NotHosted),
             Ok(RegistryRequest::Map { known }) => {
                 let mut served = self.map.lock();
                 if known == Some(served.map.epoch) {
@@ -132,7 +130,7 @@ impl Cluster {
             known_to: BTreeSet::new(),
         }));
         let registry = serve_registry(map.clone());
-        let credentials = Credentials::client(SECRET.derive_client());
+        let credentials = test_cluster::named("client");
         let mut cluster = Self {
             dir: tempfile::tempdir().unwrap(),
             shards: of_shards,
@@ -149,12 +147,7 @@ impl Cluster {
 
     /// A client with the credential of an identity.
     pub fn restricted(identity: ClientIdentity) -> Client {
-        let credential = IdentityCredential {
-            secret: SECRET.derive_identity(&identity),
-            root_names: vec!["root".into(); identity.roots.len()],
-            identity,
-        };
-        let credentials = Credentials::restricted(credential);
+        let credentials = test_cluster::restricted(identity);
         Client::new(credentials, "restricted", ClientLimits::default())
     }
 
@@ -209,8 +202,7 @@ impl Cluster {
             beginning: InitialMembership::Founder,
             rebuild_empty_after: None,
             registry: vec![self.registry],
-            credentials: Credentials::server(SECRET),
-            encryption: Encryption::default(),
+            credentials: test_cluster::named(node),
             http: None,
             block_cache_bytes: 8 << 20,
             check_ms: 300_000,
@@ -391,7 +383,7 @@ fn serve_registry(map: SharedMap) -> SocketAddr {
     let claims = Mutex::default();
     let handler = Arc::new(FakeRegistry { map, claims });
     let address = "127.0.0.1:0".parse().unwrap();
-    let credentials = Credentials::server(SECRET);
+    let credentials = test_cluster::named("shuckle0");
     let server = Server::bind(address, credentials, ServerLimits::default(), handler).unwrap();
     let address = server.local_addr();
     tokio::spawn(server.run(CancellationToken::new()));

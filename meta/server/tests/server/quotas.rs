@@ -20,6 +20,7 @@ fn limit(dir: InodeId, bytes_max: Option<u64>, files_max: Option<u64>) -> Quota 
     let limits = QuotaLimits {
         bytes_max,
         files_max,
+        counts_old: false,
     };
     Quota { dir, limits }
 }

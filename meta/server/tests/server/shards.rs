@@ -140,8 +140,6 @@ async fn nonsense_is_refused(c: &mut Cluster) {
         request: ShardRequest::Query(ShardQuery::Stat { inode: ROOT }),
     };
     for (kind, error) in [
-        (MessageKind::Cdc, CallError::NotHosted),
-        (MessageKind::Block, CallError::NotHosted),
         (MessageKind::Raft, CallError::Forbidden),
         (MessageKind::Meta, CallError::Forbidden),
     ] {

@@ -19,17 +19,17 @@ pub enum Admission {
     RefuseAtOnce(Refusal),
 }
 
-/// Decides about a change or a transaction. `origin` is the role of the sender, and `quota` is the
-/// refusal of a quota without room.
+/// Decides about a change or a transaction. `origin` is the role of the sender, and `limit` is the
+/// refusal of a quota or of the rules for retention.
 pub fn admit(
     growth: Growth,
     origin: PeerRole,
     space: SpaceLevel,
-    quota: Option<Refusal>,
+    limit: Option<Refusal>,
 ) -> Admission {
     match (growth, space, origin) {
         (Growth::Finishes, _, _) | (Growth::Grows, SpaceLevel::Ample, _) => {
-            quota.map_or(Admission::Propose, Admission::RefuseInLog)
+            limit.map_or(Admission::Propose, Admission::RefuseInLog)
         }
         // A refusal of a CDC step is final for its transaction. So servers always get one that is
         // in the log.

@@ -70,6 +70,15 @@ impl FileRecord {
         matches!(self.lifecycle, FileLifecycle::Linked { .. }) && all.eq([&dir])
     }
 
+    /// All directories with a name or an old version of the file. Those of other shards are as late
+    /// as in [`Self::is_only_in`].
+    pub(crate) fn directories(&self) -> impl Iterator<Item = InodeId> {
+        let is_here = matches!(self.lifecycle, FileLifecycle::Linked { owners: 1.., .. });
+        let watchers = self.holders.watchers.iter().filter(move |_| !is_here);
+        let local = self.holders.local.iter().map(|holder| holder.dir);
+        local.chain(watchers.copied())
+    }
+
     /// The directory whose quotas limit the growth of the file: one with a current name of it.
     ///
     /// The shard learns of a directory on another shard about a second after the file has moved

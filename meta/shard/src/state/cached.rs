@@ -4,9 +4,9 @@ use std::ops::ControlFlow;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, from_bytes};
-use eggs_proto::InodeId;
+use eggs_proto::{InodeId, Name};
 
-use super::{KeyRange, ShardState, visit};
+use super::{KeyRange, ShardState, StateReader, visit};
 use crate::keys;
 use crate::records::{
     CacheOwner, CachedAttributes, DentryRecord, FileLifecycle, FileRecord, InodeRecord,
@@ -109,6 +109,24 @@ impl ShardState<'_> {
             self.put(keys::DENTRIES, &key, &record);
         }
         Ok(())
+    }
+}
+
+impl StateReader<'_> {
+    /// The name that caches the attributes of a file, unless it was removed.
+    pub(crate) fn owning_name(self, owner: CacheOwner, id: InodeId) -> Result<Option<Name>, Fault> {
+        let prefix = keys::dentry_position(owner.dir, owner.hash);
+        let range = KeyRange::prefix(keys::DENTRIES, &prefix, prefix.clone());
+        let mut found = None;
+        visit(self.store, &range, |key, value| {
+            let record: DentryRecord = from_bytes(value)?;
+            if record.inode() != Some(id) {
+                return Ok::<_, Fault>(ControlFlow::Continue(()));
+            }
+            found = Some(keys::parse_dentry(key)?.2);
+            Ok(ControlFlow::Break(()))
+        })?;
+        Ok(found)
     }
 }
 

@@ -23,8 +23,8 @@ use crate::status::{
 
 type SharedContext = State<Arc<HttpContext>>;
 
-/// The routes that any visitor may use.
-pub(super) fn public_routes() -> Router<Arc<HttpContext>> {
+/// The routes of the status pages.
+pub(super) fn status_routes() -> Router<Arc<HttpContext>> {
     Router::new()
         .route("/api/v1/overview", get(overview))
         .route("/api/v1/hosts", get(hosts))
@@ -35,7 +35,7 @@ pub(super) fn public_routes() -> Router<Arc<HttpContext>> {
         .route("/api/v1/samples", get(samples))
 }
 
-/// The routes for operators. They are below the prefix of the console, as its cookie is.
+/// The routes for operators.
 pub(super) fn operator_routes(web: Arc<HttpContext>, console: Arc<Console>) -> Router {
     Router::new()
         .route(&format!("{PREFIX}clients"), get(clients))

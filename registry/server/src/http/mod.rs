@@ -1,9 +1,12 @@
 //! The HTTP server: dashboard, JSON, metrics and health. Every replica serves the state that it has
-//! applied. What needs a sign-in is in [`eggs_console`].
+//! applied. Sessions, files and changes are in [`eggs_console`].
 //!
 //! **Invariant:** without a sign-in, no HTTP request changes state.
+//! **Invariant:** unless the dashboard is open, a visitor gets only the page's own files and the
+//! health probes of this process.
 
 mod assets;
+mod certificate;
 mod dashboard;
 mod hardening;
 mod metrics;
@@ -14,17 +17,18 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::middleware;
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get};
-use axum::{Json, Router};
+use axum::routing::get;
 use eggs_console::Console;
 use eggs_rpc::HttpsAcceptor;
 use tokio::net::TcpListener;
 
 use crate::status::{AppliedState, MapJson, ScrapeTarget};
+pub(crate) use certificate::prepare_certificate;
 pub(crate) use web::HttpContext;
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -33,32 +37,22 @@ const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset
 pub(crate) struct HttpServer {
     listener: TcpListener,
     local: SocketAddr,
-    tls: Option<(tls::TlsListener, u16)>,
+    tls: Option<Arc<HttpsAcceptor>>,
 }
 
 impl HttpServer {
-    /// Binds the address; port 0 chooses a free one.
-    pub(crate) async fn bind(address: SocketAddr) -> io::Result<Self> {
+    /// Binds the address; port 0 chooses a free one. Without `tls`, the dashboard is open.
+    pub(crate) async fn bind(
+        address: SocketAddr,
+        tls: Option<Arc<HttpsAcceptor>>,
+    ) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await?;
         let local = listener.local_addr()?;
         Ok(Self {
             listener,
             local,
-            tls: None,
+            tls,
         })
-    }
-
-    /// Also serves with TLS at another address. People can then sign in only there.
-    pub(crate) async fn bind_tls(
-        &mut self,
-        address: SocketAddr,
-        acceptor: Arc<HttpsAcceptor>,
-    ) -> io::Result<()> {
-        let listener = TcpListener::bind(address).await?;
-        let address = listener.local_addr()?;
-        tracing::info!(%address, "serving HTTPS");
-        self.tls = Some((tls::TlsListener::new(listener, acceptor), address.port()));
-        Ok(())
     }
 
     pub(crate) const fn local_addr(&self) -> SocketAddr {
@@ -67,15 +61,23 @@ impl HttpServer {
 
     /// Serves until dropped. Returns only after a fault.
     pub(crate) async fn run(self, web: Arc<HttpContext>, console: Arc<Console>) -> io::Error {
-        let plain = eggs_obs::GuardedListener::new(self.listener);
-        let signed_in = dashboard::operator_routes(web.clone(), console.clone());
-        let everything = router(web.clone(), signed_in.merge(console.routes()));
+        let status = status_routes(web.clone());
+        let pages = assets::routes()
+            .merge(dashboard::operator_routes(web.clone(), console.clone()))
+            .merge(console.clone().routes());
         let served = match self.tls {
-            None => axum::serve(plain, everything).await,
-            Some((tls, port)) => tokio::select! {
-                ended = axum::serve(tls, everything) => ended,
-                ended = axum::serve(plain, router(web, refer_to_tls(port))) => ended,
-            },
+            None => {
+                let listener = eggs_obs::GuardedListener::new(self.listener);
+                axum::serve(listener, router(web, pages.merge(status))).await
+            }
+            Some(acceptor) => {
+                let pages = pages
+                    .merge(console.guard_status(status))
+                    .route_layer(middleware::from_fn(tls::require_tls));
+                let service =
+                    router(web, pages).into_make_service_with_connect_info::<tls::UrlScheme>();
+                axum::serve(tls::TlsListener::new(self.listener, acceptor), service).await
+            }
         };
         served
             .err()
@@ -83,29 +85,25 @@ impl HttpServer {
     }
 }
 
-/// Stands in for the console without TLS.
-fn refer_to_tls(port: u16) -> Router {
-    let error = format!("sign in with https:// at port {port}");
-    let answer = (
-        StatusCode::FORBIDDEN,
-        Json(serde_json::json!({ "error": error })),
-    );
-    Router::new().route(&format!("{}{{*rest}}", eggs_console::PREFIX), any(answer))
-}
-
-fn router(web: Arc<HttpContext>, console: Router) -> Router {
+/// The routes that describe the cluster.
+fn status_routes(web: Arc<HttpContext>) -> Router {
     Router::new()
         .route("/api/v1/status", get(status))
         .route("/api/v1/map", get(map))
         .route("/api/v1/targets", get(targets))
         .route("/metrics", get(show_metrics))
+        .route("/health/cluster", get(cluster))
+        .merge(dashboard::status_routes())
+        .with_state(web)
+}
+
+/// Adds the health probes, which need neither TLS nor a token.
+fn router(web: Arc<HttpContext>, pages: Router) -> Router {
+    Router::new()
         .route("/health/live", get(live))
         .route("/health/ready", get(ready))
-        .route("/health/cluster", get(cluster))
-        .merge(dashboard::public_routes())
         .with_state(web)
-        .merge(assets::routes())
-        .merge(console)
+        .merge(pages)
         .fallback(async || (StatusCode::NOT_FOUND, "not found\n"))
         .layer(middleware::from_fn(hardening::harden))
 }

@@ -1,19 +1,18 @@
 //! The JSON behind the dashboard, in a cluster of 1,000 disks.
 
 use std::net::SocketAddr;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use eggs_cluster::{ClusterClient, program_version};
 use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
 use eggs_proto::registry::{RegistryRequest, ServiceRegistration, ServiceReport};
-use eggs_proto::sign_in::{DashboardRole, DashboardToken, TokenKind};
-use eggs_proto::{
-    BlockServiceId, NodeId, ProcessRole, RequestId, ServiceState, StorageClass, Time,
-};
+use eggs_proto::sign_in::DashboardRole;
+use eggs_proto::{BlockServiceId, NodeId, ProcessRole, RequestId, ServiceState, StorageClass};
 use serde_json::Value;
 
+use crate::sign_in::start_session;
 use crate::support::cluster::{registration, report};
-use crate::support::{PATIENCE, Replicas, http, secret};
+use crate::support::{PATIENCE, Replicas, http};
 
 const HOSTS: u32 = 50;
 const DISKS_PER_HOST: u32 = 20;
@@ -110,15 +109,8 @@ async fn get_when(address: SocketAddr, path: &str, is_so: impl Fn(&Value) -> boo
     }
 }
 
-async fn get_as(role: DashboardRole, address: SocketAddr, path: &str) -> http::Answer {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let now = Time(since.unwrap().as_millis() as u64);
-    let key = match role {
-        DashboardRole::User => secret().derive_client(),
-        DashboardRole::Operator => secret(),
-    };
-    let token = DashboardToken::new(role, TokenKind::Session, now, 5);
-    let cookie = token.sign(TokenKind::Session, &key);
+async fn get_as(role: DashboardRole, replicas: &Replicas, path: &str) -> http::Answer {
+    let (address, cookie) = (replicas.http(0), start_session(replicas, role).await);
     let headers = format!("Cookie: eggs-session={cookie}\r\n");
     http::ask_with(address, "GET", &format!("/api/v1/console/{path}"), &headers).await
 }
@@ -153,7 +145,7 @@ async fn a_thousand_disks_make_small_answers_that_survive_a_restart() {
     get_when(address, "overview", |overview| overview["clients"] == 2).await;
     let host = get(address, "hosts/10.20.0.2").await;
     assert_eq!(host["host"]["rates"]["read_bytes"], 1 << 20);
-    only_operators_see_clients_and_commands(address).await;
+    only_operators_see_clients_and_commands(&replicas).await;
     crate::dashboard::keep_pictures(address, "1000", "10.20.0.42").await;
 
     load.abort();
@@ -196,7 +188,8 @@ async fn lists_lead_to_the_disk_in_trouble(address: SocketAddr) {
     assert_eq!(unknown.status, 404);
 }
 
-async fn only_operators_see_clients_and_commands(address: SocketAddr) {
+async fn only_operators_see_clients_and_commands(replicas: &Replicas) {
+    let address = replicas.http(0);
     let public = get(address, "events?filter=command").await;
     assert_eq!(public["rows"][0]["text"], "set disk state");
     assert_eq!(public["rows"][0]["detail"], "");
@@ -204,9 +197,9 @@ async fn only_operators_see_clients_and_commands(address: SocketAddr) {
     assert!(get(address, &by_detail).await["rows"][0].is_null());
     for (path, part) in [("clients", "team-a"), (&by_detail, "test at 127.0.0.1")] {
         let visitor = http::get(address, &format!("/api/v1/console/{path}")).await;
-        let user = get_as(DashboardRole::User, address, path).await;
+        let user = get_as(DashboardRole::User, replicas, path).await;
         assert_eq!((visitor.status, user.status), (401, 403));
-        let operator = get_as(DashboardRole::Operator, address, path).await;
+        let operator = get_as(DashboardRole::Operator, replicas, path).await;
         assert!(operator.body.contains(part), "{}", operator.body);
     }
 }

@@ -8,10 +8,10 @@ use eggs_host::HostError;
 use eggs_proto::meta::{MemberStep, MetaReply, MetaRequest};
 use eggs_proto::{CallResult, GroupId, MessageKind, NodeId, ProcessRole, decode, encode};
 use eggs_registry_server::{Beginning, Config, RunError};
-use eggs_rpc::{Client, ClientLimits, Credentials};
+use eggs_rpc::{Client, ClientLimits, test_cluster};
 use tokio_util::sync::CancellationToken;
 
-use crate::support::{CALL, PATIENCE, Replicas, secret};
+use crate::support::{CALL, PATIENCE, Replicas};
 
 const fn shuckle(index: u32) -> NodeId {
     NodeId::new(ProcessRole::Registry, index)
@@ -87,11 +87,7 @@ async fn a_replica_whose_directory_is_gone_is_refused_and_replaced() {
     let registry = eggs_registry_server::start(other).await.unwrap();
     let stop = CancellationToken::new();
     let task = tokio::spawn(registry.run(stop.clone()));
-    let rpc = Client::new(
-        Credentials::server(secret()),
-        "test",
-        ClientLimits::default(),
-    );
+    let rpc = Client::new(test_cluster::operator(), "test", ClientLimits::default());
     until("it is on the map", async || {
         let map = client.fetch_map(None, CALL).await.ok().flatten();
         map.is_some_and(|map| map.node(shuckle(3)).is_some())

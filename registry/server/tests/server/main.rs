@@ -4,12 +4,14 @@
 
 mod support;
 
+mod authority;
 mod dashboard;
 mod fleet;
 mod http;
 mod lost;
 mod program;
 mod restricted;
+mod sign_in;
 mod slow;
 mod three;
 mod wire;

@@ -8,11 +8,13 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::support::{PATIENCE, free_address, http, secret};
+use crate::support::{PATIENCE, free_address, http};
 
 fn secret_file(dir: &Path) -> String {
     let path = dir.join("secret");
-    std::fs::write(&path, secret().to_hex()).unwrap();
+    eggs_rpc::test_cluster::AUTHORITY
+        .write_file(&path, eggs_rpc::ExistingFile::Replace)
+        .unwrap();
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
     path.display().to_string()
 }
@@ -79,6 +81,7 @@ fn finish(mut child: Child) -> Output {
 async fn it_serves_until_it_is_told_to_stop() {
     let dir = TempDir::new().unwrap();
     let options = Options::single();
+    let mut fingerprint = None;
     for round in 0..2 {
         let child = options.start(dir.path());
         let address = options.http.parse().unwrap();
@@ -97,7 +100,28 @@ async fn it_serves_until_it_is_told_to_stop() {
         let text = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(0), "round {round}: {text}");
         assert!(!text.contains("ERROR"), "round {round}: {text}");
+        let first = fingerprint.get_or_insert_with(|| read_fingerprint(dir.path()));
+        assert!(text.contains(first.as_str()), "round {round}: {text}");
     }
+}
+
+fn read_fingerprint(dir: &Path) -> String {
+    let mut openssl = Command::new("openssl");
+    openssl.args("x509 -noout -fingerprint -sha256 -in data/dashboard.crt".split(' '));
+    let line = String::from_utf8(openssl.current_dir(dir).output().unwrap().stdout).unwrap();
+    line.trim().split_once('=').unwrap().1.to_owned()
+}
+
+#[test]
+fn an_open_dashboard_is_refused_outside_of_loopback() {
+    let dir = TempDir::new().unwrap();
+    let options = Options {
+        http: "0.0.0.0:0".into(),
+        ..Options::single()
+    };
+    let child = options.command(dir.path()).arg("--open-dashboard").spawn();
+    let text = String::from_utf8(finish(child.unwrap()).stderr).unwrap();
+    assert!(text.contains("needs a loopback address"), "{text}");
 }
 
 #[test]
@@ -192,7 +216,8 @@ fn a_secret_that_others_can_read_is_not_used() {
 
 #[test]
 fn with_a_certificate_people_sign_in_only_over_tls() {
-    let (dir, options, https) = (TempDir::new().unwrap(), Options::single(), free_address());
+    let (dir, options) = (TempDir::new().unwrap(), Options::single());
+    let address = &options.http;
     let run = |line: &str| {
         let mut shell = Command::new("sh");
         let output = shell.args(["-c", line]).current_dir(&dir).output().unwrap();
@@ -201,20 +226,18 @@ fn with_a_certificate_people_sign_in_only_over_tls() {
     run("openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=test \
          -addext subjectAltName=IP:127.0.0.1 -keyout key -out chain");
     let mut command = options.command(dir.path());
-    command
-        .arg(format!("--https={https}"))
-        .args(["--tls-certificate=chain", "--tls-key=key"]);
+    command.args(["--tls-certificate=chain", "--tls-key=key"]);
     let mut child = command.current_dir(&dir).spawn().unwrap();
     let get = |url: String| {
         run(&format!(
             "curl -m 60 --retry 6 --retry-connrefused --noproxy '*' --cacert chain {url}"
         ))
     };
-    let plain = get(format!("http://{}/api/v1/console/session", options.http));
-    let _never_greets = std::net::TcpStream::connect(https);
-    let encrypted = get(format!("https://{https}/api/v1/console/session"));
+    let plain = get(format!("http://{address}/api/v1/console/session"));
+    let _never_greets = std::net::TcpStream::connect(address);
+    let encrypted = get(format!("https://{address}/api/v1/console/session"));
     child.kill().unwrap();
     child.wait().unwrap();
-    assert!(plain.contains("sign in with https://"), "{plain}");
+    assert!(plain.contains("use https://"), "{plain}");
     assert!(encrypted.contains("sign in first"), "{encrypted}");
 }

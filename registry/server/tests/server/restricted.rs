@@ -1,23 +1,23 @@
 //! A restricted client that asks the registry for everything.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use eggs_cluster::GroupError;
-use eggs_proto::hello::RenewedIdentity;
+use eggs_proto::authority::CertificateChange;
 use eggs_proto::location::{LocationClaim, LocationId, ReviewProgress};
 use eggs_proto::registry::{RegistryReply, RegistryRequest, SpaceLevel, SpaceReport};
 use eggs_proto::settings::SettingChange;
-use eggs_proto::sign_in::{DashboardRole, DashboardToken, TokenKind};
+use eggs_proto::sign_in::{DashboardRequest, TokenHash};
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
     AccessRight, ClientIdentity, FeatureLevel, IdentityRoot, InodeId, InodeKind, LevelRange,
     QuotaLimits, Refusal, RenewalRule, RequestId, ServiceState, ShardId, StorageClass, Time,
 };
-use eggs_rpc::{Credentials, IdentityCredential};
+use eggs_rpc::{Credentials, test_cluster};
 
 use crate::support::cluster::{blocks, disk};
-use crate::support::{CALL, PATIENCE, Replicas, http, secret};
+use crate::support::{CALL, PATIENCE, Replicas, http};
 
 const ROOT: InodeId = InodeId::new(InodeKind::Directory, ShardId(3), 7);
 
@@ -44,11 +44,7 @@ fn identity(renewal: RenewalRule) -> ClientIdentity {
 }
 
 fn credentials(identity: &ClientIdentity) -> Credentials {
-    Credentials::restricted(IdentityCredential {
-        secret: secret().derive_identity(identity),
-        root_names: vec!["root".into()],
-        identity: identity.clone(),
-    })
+    test_cluster::restricted(identity.clone())
 }
 
 async fn issue(replicas: &Replicas, sequence: u64, renewal: RenewalRule) -> ClientIdentity {
@@ -61,12 +57,13 @@ async fn issue(replicas: &Replicas, sequence: u64, renewal: RenewalRule) -> Clie
 }
 
 /// One request of each kind that restricted clients may not send.
-fn forbidden() -> Vec<RegistryRequest> {
+pub fn forbidden() -> Vec<RegistryRequest> {
     let (member, condition) = blocks(1);
     let node = member.node;
     let limits = QuotaLimits {
         bytes_max: None,
         files_max: None,
+        counts_old: false,
     };
     let program = ProgramVersion {
         version: "0".into(),
@@ -181,6 +178,10 @@ fn forbidden() -> Vec<RegistryRequest> {
         },
         RegistryRequest::LastKnown,
         RegistryRequest::LostProcesses,
+        RegistryRequest::Dashboard {
+            id: id(83),
+            request: DashboardRequest::IssueCode(TokenHash::of("code")),
+        },
         RegistryRequest::NoteRecovery {
             id: id(60),
             plan: eggs_proto::recovery::RecoveryPlan {
@@ -212,7 +213,18 @@ fn forbidden() -> Vec<RegistryRequest> {
             id: id(15),
             name: "team-a".into(),
         },
-        RegistryRequest::RenewIdentity { id: id(16) },
+        RegistryRequest::RenewIdentity {
+            id: id(16),
+            identity: identity(RenewalRule::ByClient),
+        },
+        RegistryRequest::Certificates,
+        RegistryRequest::ChangeCertificates {
+            id: id(61),
+            change: CertificateChange::UseToken {
+                token: 1,
+                attempt: 1,
+            },
+        },
         RegistryRequest::ClaimLocation {
             id: id(50),
             claim: LocationClaim {
@@ -243,6 +255,7 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
         let limits = Some(QuotaLimits {
             bytes_max: Some(1 << 30),
             files_max: None,
+            counts_old: false,
         });
         let id = id(100 + sequence);
         let set = RegistryRequest::SetQuota { id, dir, limits };
@@ -269,16 +282,26 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_client_renews_its_credential_until_it_is_revoked() {
-    let replicas = Replicas::start(1).await;
-    let old = issue(&replicas, 1, RenewalRule::ByClient).await;
-    let client = replicas.client_as(credentials(&old));
-    let renew = RegistryRequest::RenewIdentity { id: id(2) };
-    let renewed: RenewedIdentity = client.registry(&renew, CALL).await.unwrap();
-    let new = renewed.identity.clone();
-    assert!(new.serial > old.serial && new.roots == old.roots);
-    let secret_of_new = secret().derive_identity(&old).unpack_renewed(&renewed);
-    let expected = secret().derive_identity(&new);
-    assert_eq!(secret_of_new.unwrap().to_hex(), expected.to_hex());
+    let replicas = crate::authority::start_registry().await;
+    // It was issued long ago, and has an hour left.
+    let old = ClientIdentity {
+        serial: 1,
+        expires: eggs_rpc::clock::date().plus_ms(3_600_000),
+        ..issue(&replicas, 1, RenewalRule::ByClient).await
+    };
+    let renew = async |identity: &ClientIdentity| {
+        let client = replicas.client_as(credentials(identity));
+        client.check_in().await.unwrap();
+        let key = client.rpc().credentials().current();
+        key.claims().holder.identity().unwrap().identity.clone()
+    };
+    let new = renew(&old).await;
+    assert!(new.serial > old.serial && new.expires > old.expires && new.roots == old.roots);
+    let fixed = ClientIdentity {
+        renewal: RenewalRule::ByOperator,
+        ..old.clone()
+    };
+    assert_eq!(renew(&fixed).await, fixed);
 
     let revoke = RegistryRequest::RevokeIdentity {
         id: id(3),
@@ -310,6 +333,7 @@ async fn pages_tell_a_restricted_client_no_more_than_others() {
         limits: Some(QuotaLimits {
             bytes_max: Some(1 << 30),
             files_max: None,
+            counts_old: false,
         }),
     };
     server.registry::<()>(&set, CALL).await.unwrap();
@@ -347,23 +371,5 @@ async fn pages_tell_a_restricted_client_no_more_than_others() {
         let told = hidden.iter().find(|hidden| page.contains(*hidden));
         assert_eq!(told, None, "{path}: {page}");
     }
-    // Files need a session, and a credential does not sign one.
-    let secrets = [
-        (secret().derive_client(), 200),
-        (secret().derive_identity(&issued), 401),
-    ];
-    for (secret, expected) in secrets {
-        let token = DashboardToken::new(DashboardRole::User, TokenKind::Session, now(), 5);
-        let cookie = token.sign(TokenKind::Session, &secret);
-        let headers = format!("Cookie: eggs-session={cookie}\r\n");
-        let path = "/api/v1/console/session";
-        let answer = http::ask_with(address, "GET", path, &headers).await;
-        assert_eq!(answer.status, expected, "{}", answer.body);
-    }
     replicas.stop().await;
-}
-
-fn now() -> Time {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    Time(since.unwrap().as_millis().try_into().unwrap())
 }

@@ -8,9 +8,8 @@ use std::net::{SocketAddr, TcpListener};
 use std::time::{Duration, Instant};
 
 use eggs_cluster::ClusterClient;
-use eggs_proto::hello::Secret;
-use eggs_registry_server::{Config, Registry, RunError};
-use eggs_rpc::{Client, ClientLimits, Credentials};
+use eggs_registry_server::{Config, DashboardMode, Registry, RunError};
+use eggs_rpc::{Client, ClientLimits, Credentials, test_cluster};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -18,10 +17,6 @@ use tokio_util::sync::CancellationToken;
 /// Limit for every wait.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 pub const CALL: Duration = Duration::from_secs(10);
-
-pub fn secret() -> Secret {
-    Secret::new([7; 32])
-}
 
 /// An address that was free a moment ago.
 pub fn free_address() -> SocketAddr {
@@ -35,6 +30,7 @@ pub struct Replicas {
     pub peers: BTreeMap<u32, SocketAddr>,
     pub running: BTreeMap<u32, Running>,
     pub stale_ms: u64,
+    pub dashboard: DashboardMode,
 }
 
 pub struct Running {
@@ -49,11 +45,16 @@ impl Replicas {
     }
 
     pub async fn with_stale_ms(count: u32, stale_ms: u64) -> Self {
+        Self::with(count, stale_ms, DashboardMode::Open).await
+    }
+
+    pub async fn with(count: u32, stale_ms: u64, dashboard: DashboardMode) -> Self {
         let mut replicas = Self {
             dir: TempDir::new().unwrap(),
             peers: (0..count).map(|id| (id, free_address())).collect(),
             running: BTreeMap::new(),
             stale_ms,
+            dashboard,
         };
         for id in 0..count {
             replicas.start_one(id).await;
@@ -63,8 +64,14 @@ impl Replicas {
 
     pub fn config(&self, id: u32) -> Config {
         let dir = self.dir.path().join(format!("shuckle{id}"));
-        let mut config = Config::new(id, dir, self.peers.clone(), Credentials::server(secret()));
+        let mut config = Config::new(
+            id,
+            dir,
+            self.peers.clone(),
+            test_cluster::named(format!("shuckle{id}")),
+        );
         config.stale_ms = self.stale_ms;
+        config.dashboard = self.dashboard.clone();
         config.observe_every = Duration::from_millis(200);
         config.judge_every = Duration::from_millis(200);
         config.slow.slow_after_ms = 800;
@@ -113,7 +120,7 @@ impl Replicas {
     }
 
     pub fn client(&self) -> ClusterClient {
-        self.client_as(Credentials::server(secret()))
+        self.client_as(test_cluster::operator())
     }
 
     pub fn client_as(&self, credentials: Credentials) -> ClusterClient {

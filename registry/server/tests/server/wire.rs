@@ -3,10 +3,10 @@
 use eggs_cluster::GroupError;
 use eggs_proto::registry::{HealthReport, RegistryRequest, Severity};
 use eggs_proto::{NodeId, ProcessRole, Refusal, ServiceState, StorageClass};
-use eggs_rpc::Credentials;
+use eggs_rpc::test_cluster;
 
 use crate::support::cluster::{blocks, disk};
-use crate::support::{self, CALL, Replicas, secret};
+use crate::support::{self, CALL, Replicas};
 
 fn refusal(result: Result<impl std::fmt::Debug, GroupError>) -> Refusal {
     match result {
@@ -90,7 +90,7 @@ async fn clients_see_the_map_and_never_a_key() {
         groups: vec![],
         services: member.services.clone(),
     };
-    let client = replicas.client_as(Credentials::client(secret().derive_client()));
+    let client = replicas.client_as(test_cluster::named("client"));
     assert_eq!(
         refusal(client.registry::<()>(&register, CALL).await),
         Refusal::Forbidden

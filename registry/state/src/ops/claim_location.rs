@@ -14,7 +14,7 @@ use eggs_proto::{BlockServiceId, InvalidArgument, NodeId, Refusal};
 use serde::{Deserialize, Serialize};
 
 use super::review_disk::{ReviewCause, begin_review};
-use crate::record::{ClusterRecord, NodeRecord, ServiceRecord};
+use crate::record::{ClusterRecord, KeyRecord, NodeRecord, ServiceRecord};
 use crate::tables::{self, CONTENDERS, DISK_LOCATIONS, NODES, PROCESS_LOCATIONS, SERVICES};
 use crate::transaction::{CommandError, Transaction};
 use crate::{ADDRESS_BYTES_MAX, SERVICES_PER_NODE_MAX};
@@ -106,6 +106,12 @@ pub(crate) fn claim_location(
 ) -> Result<ClaimVerdicts, CommandError> {
     if claim.disks.len() > SERVICES_PER_NODE_MAX || claim.address.len() > ADDRESS_BYTES_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List).into());
+    }
+    for disk in &claim.disks {
+        let key: Option<KeyRecord> = tables::get(tx.store, tables::KEYS, disk.service)?;
+        if key.is_some_and(|KeyRecord(key)| key != disk.key) {
+            return Err(Refusal::Exists.into()); // the id belongs to another disk
+        }
     }
     let before = contenders(tx.store, &tx.cluster)?;
     let mut contest = NameContest {

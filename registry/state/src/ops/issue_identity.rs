@@ -1,8 +1,9 @@
 //! The operator issues a credential of a client identity.
 
 use eggs_machine::{Fault, StoreRead};
+use eggs_proto::credential::CertificateHolder;
 use eggs_proto::{
-    Checksum, ClientIdentity, IDENTITIES_MAX, InvalidArgument, IssuedIdentity, Refusal,
+    Checksum, ClientIdentity, IDENTITIES_MAX, InvalidArgument, IssuedIdentity, Refusal, Time,
 };
 
 use crate::record::ClientIdentityRecord;
@@ -28,6 +29,8 @@ pub(crate) fn issue_identity(
         // By the date alone, a jump ahead and back would undo a revocation.
         if record.expires_max.plus_ms(KEPT_MS) < tx.now && record.expires_steady < tx.steady {
             tables::remove(tx.store, CLIENT_IDENTITIES, key);
+            let holder = CertificateHolder::name_of_identity(&record.issued.identity.name);
+            tables::remove(tx.store, tables::CERTIFICATES, key_of(&holder));
         } else {
             count += 1;
         }
@@ -62,6 +65,27 @@ pub(crate) fn issue_identity(
     };
     tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
     Ok(identity)
+}
+
+/// Adds an identity from a backup. Its credentials that were revoked then, or since, stay revoked.
+pub(super) fn restore_identity(
+    tx: &mut Transaction<'_>,
+    issued: IssuedIdentity,
+) -> Result<(), CommandError> {
+    if issued.identity.check().is_err() {
+        return Err(Refusal::Invalid(InvalidArgument::Range).into());
+    }
+    let (key, valid_from) = (key_of(&issued.identity.name), issued.valid_from);
+    // An earlier credential may expire later than the newest, so the record stays for good.
+    let mut record = known(tx.store, &issued.identity.name)?.unwrap_or(ClientIdentityRecord {
+        issued,
+        expires_max: Time(u64::MAX),
+        expires_steady: Time(u64::MAX),
+    });
+    record.issued.valid_from = record.issued.valid_from.max(valid_from);
+    tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
+    tx.advance_epoch();
+    Ok(())
 }
 
 /// The record of an identity.

@@ -1,5 +1,7 @@
 //! One file per command.
 
+mod change_certificates;
+mod change_grants;
 mod change_setting;
 mod claim;
 mod claim_location;
@@ -28,6 +30,10 @@ mod revoke_identity;
 mod set_quota;
 mod set_service_state;
 
+pub(crate) use change_certificates::change_certificates;
+pub use change_certificates::{certificates, known_certificate, revocations};
+pub(crate) use change_grants::change_grants;
+pub use change_grants::{GrantChange, dashboard_grant, metrics_tokens};
 pub(crate) use change_setting::change_setting;
 pub use change_setting::settings;
 pub(crate) use claim::claim;

@@ -18,6 +18,9 @@ use crate::{
     SERVICES_PER_NODE_MAX, ServiceCondition, services,
 };
 
+/// Most disks that one process ever adds. So a stolen key cannot fill the table of disks.
+const DISKS_ADDED_MAX: usize = 4 * SERVICES_PER_NODE_MAX;
+
 /// Adds a process, its groups and its disks to the map. If any part is invalid, the registry takes
 /// none of it.
 pub(crate) fn register_node(
@@ -26,7 +29,11 @@ pub(crate) fn register_node(
 ) -> Result<(), CommandError> {
     check(&new)?;
     check_program(tx, new.node)?;
-    register_process(tx, new.node, &new.address)?;
+    let mut new_disks = 0;
+    for disk in &new.services {
+        new_disks += usize::from(services::get(tx.store, disk.service)?.is_none());
+    }
+    register_process(tx, new.node, &new.address, new_disks)?;
     for (group, replicas) in new.groups {
         register_group(tx, group, replicas)?;
     }
@@ -86,6 +93,7 @@ fn register_process(
     tx: &mut Transaction<'_>,
     node: NodeId,
     address: &str,
+    new_disks: usize,
 ) -> Result<(), CommandError> {
     let identity: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, node)?;
     if identity.is_some_and(|identity| identity.state == IdentityState::Retired) {
@@ -96,6 +104,10 @@ fn register_process(
         return Err(Refusal::Exists.into());
     }
     let known: Option<NodeRecord> = tables::get(tx.store, NODES, node)?;
+    let disks_added = known.as_ref().map_or(0, |known| known.disks_added) + new_disks;
+    if disks_added > DISKS_ADDED_MAX {
+        return Err(Refusal::Invalid(InvalidArgument::List).into());
+    }
     match &known {
         None if tx.cluster.nodes >= NODES_MAX => {
             return Err(Refusal::Invalid(InvalidArgument::List).into());
@@ -109,6 +121,7 @@ fn register_process(
     }
     let record = NodeRecord {
         address: address.to_owned(),
+        disks_added,
         started: tx.now,
         last_seen: tx.now,
         seen_ms: tx.cluster.observed_ms,

@@ -17,6 +17,7 @@ fn claim(index: u32, location: u64) -> LocationClaim {
         has_bound_address: false,
         disks: vec![DiskClaim {
             service: hdd(1),
+            key: eggs_proto::ServiceKey::new([hdd(1).0 as u8; 32]),
             location: LocationId(location),
             mark: DiskMark::default(),
             was_refused: false,
@@ -160,4 +161,16 @@ fn a_silent_disk_of_a_running_process_is_missing() {
     }
     registry.seconds(9, &beats);
     assert_eq!(registry.codes(), ["DISK_MISSING"]);
+}
+
+#[test]
+fn a_claim_of_a_disk_without_its_key_is_refused() {
+    let (mut registry, ..) = cluster();
+    let mut foreign = claim(2, 7);
+    foreign.disks[0].key = eggs_proto::ServiceKey::new([0xee; 32]);
+    assert!(
+        registry
+            .command(&RegistryCommand::ClaimLocation(foreign))
+            .is_err()
+    );
 }

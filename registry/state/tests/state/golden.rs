@@ -2,8 +2,9 @@
 
 use eggs_machine::golden::{dump, load};
 use eggs_proto::registry::SchemeInUse;
+use eggs_proto::sign_in::{DashboardRole, TokenHash, TokenKind};
 use eggs_proto::{GroupId, ProcessRole, RequestId, Scheme, ServiceState, StorageClass};
-use eggs_registry_state::RegistryCommand;
+use eggs_registry_state::{GrantChange, RegistryCommand};
 use expect_test::expect_file;
 
 use crate::support::replicas;
@@ -60,6 +61,13 @@ fn everything() -> Registry {
     events.drain(1..events.len() - 1); // those of one process and of one disk
     let events = RegistryCommand::NoteEvents(events);
     registry.command(&events).unwrap();
+    let code = RegistryCommand::ChangeGrants(GrantChange::Issue {
+        enrolled: eggs_proto::Time(0),
+        token: TokenHash::of("code"),
+        kind: TokenKind::Code(DashboardRole::Operator),
+        holder: "operator".into(),
+    });
+    registry.command(&code).unwrap();
     registry
 }
 

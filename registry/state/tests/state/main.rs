@@ -8,6 +8,7 @@ mod copies;
 mod data;
 mod events;
 mod golden;
+mod grants;
 mod health;
 mod health_page;
 mod identities;

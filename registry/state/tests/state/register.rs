@@ -196,3 +196,18 @@ fn states_are_set_by_hand() {
         Refusal::NotFound
     );
 }
+
+#[test]
+fn one_process_cannot_add_disks_without_end() {
+    let (mut registry, mut new) = (Registry::new(), blocks_registration(1));
+    new.services.truncate(1);
+    let added = (1..2000).take_while(|number| {
+        new.services[0].service = eggs_proto::BlockServiceId(*number);
+        registry
+            .command(&eggs_registry_state::RegistryCommand::RegisterNode(
+                new.clone(),
+            ))
+            .is_ok()
+    });
+    assert_eq!(added.count(), 1024);
+}

@@ -146,6 +146,13 @@ fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()
         cluster.set_options("gc", eager);
         cluster.start_all(4, "20M=1+2")?;
         let old = fill(cluster)?;
+        shell(
+            cluster,
+            "eggscli mkdir /guarded; eggscli quota set /guarded --files 77
+            eggscli retention lock /guarded --keep 30d --yes
+            for name in kept ended; do eggscli identity issue $name --root /guarded $name.id; done
+            eggscli identity revoke ended",
+        )?;
         cluster.follow(PAGE.section("Back up")?, &[0])?;
         move_everything(cluster, &old)?;
         drain_the_last_host(cluster)?;
@@ -156,6 +163,12 @@ fn restore_finds_content_that_was_moved_converted_and_appended_to() -> Result<()
         let premature = cluster.json("meta sweep --apply")?;
         ensure!(premature["blocks"] == 0, "{premature}");
         cluster.follow(PAGE.section("4. Restore")?, &[0])?;
+        shell(
+            cluster,
+            "eggscli quota show /guarded | grep 77; eggscli retention list | grep guarded
+            eggscli --secret-file kept.id ls /
+            eggscli --secret-file ended.id ls / 2>&1 | grep revoked",
+        )?;
         let files_are_back = |cluster: &HandCluster| {
             KEPT.iter().try_for_each(|dir| cluster.check_files(dir))?;
             shell(cluster, "eggscli cat /log | cmp - log-at-backup")

@@ -2,11 +2,11 @@
 //! followed by a line with its SHA-256.
 
 use eggs_proto::image::{PieceId, StateKey, TableDigest};
-use eggs_proto::{FeatureLevel, GroupId, ServiceState};
+use eggs_proto::{FeatureLevel, GroupId, InodeId, ServiceState};
 use serde::{Deserialize, Serialize};
 
 /// Version of images and pieces. Other versions are refused.
-pub(super) const FORMAT: u32 = 2;
+pub(super) const FORMAT: u32 = 3;
 
 /// The metadata at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +22,11 @@ pub(super) struct BackupImage {
     pub(super) groups: Vec<GroupImage>,
     /// Disks with a state that a person set, or that were unused for another reason.
     pub(super) disks: Vec<DiskImage>,
+    /// Directories with a retention lock, each with its period in milliseconds.
+    pub(super) retention_locks: Vec<(InodeId, u64)>,
+    pub(super) quotas: Vec<eggs_proto::Quota>,
+    /// With their revocations.
+    pub(super) identities: Vec<eggs_proto::IssuedIdentity>,
     /// Level of the cluster. Images of the first level leave it out.
     #[serde(default, skip_serializing_if = "is_first")]
     pub(super) level: FeatureLevel,
@@ -90,12 +95,16 @@ impl BackupImage {
         if PieceId::of(body.as_bytes()).to_string() != sum {
             return Err("it does not match its checksum".into());
         }
-        let image: Self = serde_json::from_str(&body).map_err(|error| error.to_string())?;
-        if image.format != FORMAT {
-            let (format, ours) = (image.format, FORMAT);
-            return Err(format!("it has format {format}; this program reads {ours}"));
+        // Another format has other fields.
+        let image: serde_json::Value =
+            serde_json::from_str(&body).map_err(|error| error.to_string())?;
+        if image["format"] != FORMAT {
+            let format = &image["format"];
+            return Err(format!(
+                "it has format {format}; this program reads {FORMAT}"
+            ));
         }
-        Ok(image)
+        serde_json::from_value(image).map_err(|error| error.to_string())
     }
 
     /// The image of a group.
@@ -186,6 +195,9 @@ mod tests {
                 }],
             }],
             disks: vec![],
+            quotas: vec![],
+            identities: vec![],
+            retention_locks: vec![(InodeId::ROOT, 7)],
             level: FeatureLevel(2),
         };
         let text = image.encode();
@@ -198,8 +210,8 @@ mod tests {
             }
             assert!(BackupImage::decode(&text[..at]).is_err(), "{at}");
         }
-        let newer = BackupImage { format: 3, ..image };
+        let newer = BackupImage { format: 4, ..image };
         let why = BackupImage::decode(&newer.encode()).unwrap_err();
-        assert!(why.contains("format 3"), "{why}");
+        assert!(why.contains("format 4"), "{why}");
     }
 }

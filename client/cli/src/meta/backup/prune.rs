@@ -121,6 +121,9 @@ mod tests {
                 time_ms: 0,
                 groups: pieces.iter().map(group).collect(),
                 disks: vec![],
+                quotas: vec![],
+                identities: vec![],
+                retention_locks: vec![],
                 level: Default::default(),
             };
             store.publish(&image).unwrap();

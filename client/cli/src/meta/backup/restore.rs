@@ -4,7 +4,7 @@
 //! 2. Check that all groups are empty, and that all processes have enough space. Then pause
 //!    collection, and stop serving all groups.
 //! 3. Write the rows to the logs of shards and coordinator.
-//! 4. Finish the shards, then the coordinator. Set the states of disks that people had set.
+//! 4. Finish the shards, then the coordinator. Set retention locks and the states of disks.
 //! 5. [Find the content](super::relink) that has moved since the backup.
 //!
 //! The registry's knowledge of processes and disks is not restored, because they report to it
@@ -92,6 +92,8 @@ pub(crate) async fn restore(
         tight,
     };
     filling.run(&image).await?;
+    filling.set_locks(&image).await?;
+    filling.set_rights(&image).await?;
     // The image is a backup of the present state. Further images may follow it from now on.
     let noted = context.client.change_setting(SettingChange::NoteBackup);
     let failed = |error| VerbFailure::remote("report the restore to", "the registry", &error);
@@ -271,6 +273,47 @@ impl RestoreContext<'_> {
         let sentence =
             format!("{group} cannot be filled: {last}; repeat the command to begin again");
         Err(VerbFailure::new(ExitStatus::Failed, sentence))
+    }
+
+    /// Restores identities and quotas. A quota that the registry has stays.
+    async fn set_rights(&self, image: &BackupImage) -> Result<(), VerbFailure> {
+        let (client, map) = (&self.client, self.client.map());
+        let identities =
+            image
+                .identities
+                .iter()
+                .map(|issued| RegistryRequest::ChangeCertificates {
+                    id: client.next_request_id(),
+                    change: eggs_proto::authority::CertificateChange::RestoreIdentity(
+                        issued.clone(),
+                    ),
+                });
+        let missing = image
+            .quotas
+            .iter()
+            .filter(|quota| map.quotas.iter().all(|set| set.dir != quota.dir));
+        let quotas = missing.map(|quota| RegistryRequest::SetQuota {
+            id: client.next_request_id(),
+            dir: quota.dir,
+            limits: Some(quota.limits),
+        });
+        for request in identities.chain(quotas) {
+            let set = client.registry::<()>(request).await;
+            set.map_err(|error| VerbFailure::remote("restore", "identities and quotas", &error))?;
+        }
+        Ok(())
+    }
+
+    /// Restores the retention locks, without their notices. A longer lock of the registry stays.
+    async fn set_locks(&self, image: &BackupImage) -> Result<(), VerbFailure> {
+        for &(dir, keep_ms) in &image.retention_locks {
+            let lock = SettingChange::LockRetention { dir, keep_ms };
+            match self.client.change_setting(lock).await {
+                Ok(()) | Err(ClientError::Refused(eggs_proto::Refusal::RetentionLocked)) => {}
+                Err(error) => return Err(VerbFailure::remote("restore the lock of", dir, &error)),
+            }
+        }
+        Ok(())
     }
 
     /// Restores the states of disks. Returns the disks for which this failed.

@@ -48,6 +48,12 @@ pub(crate) async fn take(
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
     }
     let client = &context.client;
+    // Before the cut, so that the image has each locked directory.
+    let locks = fetch_settings(client).await?.retention_locks.0;
+    let quotas = client.map().quotas.clone();
+    let identities = client.registry(RegistryRequest::Identities).await;
+    let identities =
+        identities.map_err(|error| VerbFailure::remote("list", "the identities", &error))?;
     let pin = draw(client);
     let time_ms = SystemTime::now().duration_since(UNIX_EPOCH);
     let cut = ConsistentCut::take(client, pin).await?;
@@ -74,6 +80,12 @@ pub(crate) async fn take(
         time_ms: time_ms.map_or(0, |since| since.as_millis() as u64),
         groups,
         disks: disks(client),
+        quotas,
+        identities,
+        retention_locks: locks
+            .iter()
+            .map(|(dir, lock)| (*dir, lock.keep_ms))
+            .collect(),
         level: client.map().level,
     };
     store.publish(&image)?;
@@ -107,9 +119,13 @@ fn went_back(before: &[GroupImage], now: &[GroupImage]) -> bool {
 /// Returns false until a backup or a restore has ended. The timer may fire while an empty cluster
 /// waits for its restore. Its image would be the newest, which a restore takes by default.
 async fn has_backup(client: &Client) -> Result<bool, VerbFailure> {
+    Ok(fetch_settings(client).await?.last_backup.is_some())
+}
+
+async fn fetch_settings(client: &Client) -> Result<ClusterSettings, VerbFailure> {
     let settings = client.registry::<ClusterSettings>(RegistryRequest::Settings);
     let failed = |error| VerbFailure::remote("read", "the settings", &error);
-    Ok(settings.await.map_err(failed)?.last_backup.is_some())
+    settings.await.map_err(failed)
 }
 
 /// Disks that are not active.

@@ -93,11 +93,10 @@ impl Survivors {
     /// Tells servers a founding, with a handshake. Returns those that have not stored it.
     pub(super) async fn spread(&self, founding: Founding, to: Vec<SocketAddr>) -> Vec<SocketAddr> {
         let gate = FoundingGate::in_memory(founding, FoundingRule::Bound { invited: None });
-        let credentials = self.cluster.rpc().credentials().behind(&gate);
+        let credentials = self.cluster.rpc().credentials().clone().behind(&gate);
         let rpc = eggs_rpc::Client::new(credentials, "eggscli", ClientLimits::default());
-        let gated = ClusterClient::new(rpc, Vec::new());
         let telling = stream::iter(to).map(async |address| {
-            let answer = gated.meta_at(address, &MetaRequest::Standing, TIMEOUT);
+            let answer = rpc.connect_detached(address.into(), eggs_proto::MessageKind::Hello);
             answer.await.is_err().then_some(address)
         });
         let silent: Vec<_> = telling.buffered(ASKED_AT_ONCE).collect().await;

@@ -353,7 +353,8 @@ pub struct CollectSnapshot {
     pub inode: InodeId,
 }
 
-/// Marks an owned snapshot as being collected, so that it can no longer come back.
+/// Marks an owned snapshot as being collected, so that it can no longer come back. The collector
+/// removes a marked snapshot under any policy, so this is also how an operator purges one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginCollect {
     /// The directory.

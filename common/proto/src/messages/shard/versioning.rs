@@ -9,7 +9,7 @@ use crate::{InodeId, Name, Time};
 pub enum SnapshotKind {
     /// What the name stood for until it was removed, replaced or moved.
     Version,
-    /// A version after [`DiscardVersion`]. It expires even if the policy keeps versions for ever.
+    /// A version after [`DiscardVersion`]. The hold of a versioned bucket no longer keeps it.
     Discarded,
     /// A delete marker. It owns nothing, and no inode has its number.
     Marker,

@@ -7,7 +7,6 @@ use std::path::Path;
 
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
-use eggs_proto::hello::{Challenge, Hello, PeerRole};
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::shard::*;
 use eggs_proto::*;
@@ -18,10 +17,12 @@ use c_source::{CSource, CodecUse};
 
 /// The messages that the kernel client sends, each with the variants that it uses.
 const SENT: &[(&str, &str)] = &[
-    ("Hello", ""),
     ("RegistryRequest", "Map"),
-    ("BlockRequest", "Read Write"),
-    ("ShardRequest", "Query Change AwaitRecall"),
+    ("BlockRequest", "Read ReadKnown Write"),
+    (
+        "ShardRequest",
+        "Query Change AwaitRecall QueryPlaced ChangePlaced",
+    ),
     ("ShardCall", ""),
     (
         "ShardQuery",
@@ -42,7 +43,6 @@ const SENT: &[(&str, &str)] = &[
 
 /// The messages that it receives. Other variants do not decode.
 const RECEIVED: &[(&str, &str)] = &[
-    ("Challenge", ""),
     ("RegistryReply", "Map"),
     ("BlockReply", "Written Pages"),
     (
@@ -75,11 +75,11 @@ fn the_kernel_codec_is_current() {
         )*};
     }
     trace! {
-        PeerRole Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
+        FilePlace Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
         EditPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
         ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
-        RegistryReply CallError Hello Challenge
+        RegistryReply CallError
     }
     let registry = tracer.registry_unchecked();
     let mut source = CSource::new(&registry, &traced);

@@ -47,7 +47,9 @@ fn watch(bench: &mut Bench, dir: InodeId, file: InodeId) -> TreeReport {
 
 fn charged(bench: &Bench, file: InodeId) -> Option<InodeId> {
     let charge = crate::quota_charge(SHARD, &bench.store, &growth(file, 1).into());
-    charge.unwrap().map(|(dir, _)| dir)
+    let (dir, charge) = charge.unwrap()?;
+    assert_eq!(charge.bytes + charge.old_bytes, 1);
+    (charge.bytes > 0).then_some(dir)
 }
 
 #[test]

@@ -1,0 +1,83 @@
+//! The share of each identity in the memory for reads (ADR 80). Pages keep their memory until the
+//! client has read them, so an identity that reads no replies must not get all of it.
+
+use std::collections::HashMap;
+
+use eggs_proto::{BlockServiceId, IDENTITIES_MAX, PAYLOAD_BYTES_MAX};
+use parking_lot::Mutex;
+
+use crate::disk_threads::Overloaded;
+use crate::memory_budget::{MemoryBudget, MemoryReservation};
+
+/// A quarter of the smallest common budget.
+const SHARE_BYTES: u64 = PAYLOAD_BYTES_MAX as u64 / 4;
+
+/// The shares of all identities. Each is a budget, so that a slow disk gets only half of it.
+pub(crate) struct IdentityReads {
+    shares: Mutex<HashMap<String, MemoryBudget>>,
+    /// Replaces the common budget for reads that are larger than a share.
+    oversized: MemoryBudget,
+}
+
+impl IdentityReads {
+    pub(crate) fn new() -> Self {
+        Self {
+            shares: Mutex::default(),
+            oversized: MemoryBudget::new(PAYLOAD_BYTES_MAX.into()),
+        }
+    }
+
+    /// Waits for memory of the identity's share, and then of the common budget.
+    pub(crate) async fn take(
+        &self,
+        identity: &str,
+        common: &MemoryBudget,
+        service: BlockServiceId,
+        bytes: u64,
+    ) -> Result<MemoryReservation, Overloaded> {
+        let own = self
+            .share_of(identity)
+            .take(service, bytes.min(SHARE_BYTES))
+            .await?;
+        let wider = if bytes > SHARE_BYTES {
+            &self.oversized
+        } else {
+            common
+        };
+        Ok(wider.take(service, bytes).await?.together_with(own))
+    }
+
+    fn share_of(&self, identity: &str) -> MemoryBudget {
+        let mut shares = self.shares.lock();
+        if shares.len() > IDENTITIES_MAX {
+            shares.retain(|_, share| share.is_in_use());
+        }
+        let share = shares.entry(identity.into());
+        share
+            .or_insert_with(|| MemoryBudget::new(SHARE_BYTES))
+            .clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Poll, Waker};
+
+    use super::*;
+
+    #[test]
+    fn an_identity_that_keeps_its_pages_leaves_memory_for_another() {
+        let (reads, common) = (IdentityReads::new(), MemoryBudget::new(4 * SHARE_BYTES));
+        let take = |identity, bytes| {
+            let taking = std::pin::pin!(reads.take(identity, &common, BlockServiceId(1), bytes));
+            match taking.poll(&mut Context::from_waker(Waker::noop())) {
+                Poll::Ready(taken) => taken.ok(),
+                Poll::Pending => None,
+            }
+        };
+        for bytes in [1 << 20, SHARE_BYTES, 4 * SHARE_BYTES] {
+            let kept: Vec<_> = std::iter::from_fn(|| take("deaf", bytes)).collect();
+            assert!(!kept.is_empty() && take("other", 10 << 20).is_some());
+        }
+    }
+}

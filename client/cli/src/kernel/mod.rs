@@ -1,0 +1,36 @@
+//! `eggscli kernel`: the part of the kernel client that runs in user space (ADR 84).
+
+mod options;
+mod order;
+mod serve;
+mod tls;
+
+use clap::Subcommand;
+
+use crate::args::Args;
+use crate::failure::{ExitStatus, VerbFailure};
+use crate::output::OutputFormat;
+
+/// What `mount.eggsfs` needs for the kernel module.
+#[derive(Debug, Subcommand)]
+pub enum KernelVerb {
+    /// Check the credential, and print the mount options that follow from it.
+    Options {
+        /// Which root of the identity to mount, if it has several.
+        #[arg(long, value_name = "NAME")]
+        root: Option<String>,
+    },
+    /// Open the connections of one mount until it ends. The standard input is its /dev/eggsfs.
+    Serve,
+}
+
+pub(crate) async fn run(
+    args: &Args,
+    format: OutputFormat,
+    verb: &KernelVerb,
+) -> Result<ExitStatus, VerbFailure> {
+    match verb {
+        KernelVerb::Options { root } => options::run(args, format, root.as_deref()).await,
+        KernelVerb::Serve => serve::run(args).await,
+    }
+}

@@ -1,0 +1,75 @@
+//! Why a credential cannot be used.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Why a secret file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum CredentialsError {
+    /// Reading the file failed.
+    #[error("read secret file {path}: {source}")]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// Users other than the owner may read the file.
+    #[error("secret file {path} may be read by others (mode {mode:04o}): run `chmod 600 {path}`")]
+    Exposed {
+        /// The file.
+        path: PathBuf,
+        /// Its permission bits.
+        mode: u32,
+    },
+    /// The file does not contain the credential that is needed.
+    #[error("secret file {path}: {problem}")]
+    Malformed {
+        /// The file.
+        path: PathBuf,
+        /// The problem.
+        problem: BadCredential,
+    },
+}
+
+/// What is wrong with a credential.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BadCredential {
+    /// It cannot be parsed, or its parts do not fit together.
+    #[error("this is no credential of EggsFS, or it is damaged: ask the operator for a new one")]
+    Damaged,
+    /// It has the format that came before certificates.
+    #[error(
+        "this is a shared secret of an earlier version: make new credentials with `eggscli secret`"
+    )]
+    SharedSecret,
+    /// It cannot sign.
+    #[error("only the cluster secret can issue credentials")]
+    NoAuthority,
+    /// It belongs to another holder.
+    #[error("this is the credential of {found}, but {needed} is needed")]
+    OtherHolder {
+        /// The name in the certificate.
+        found: String,
+        /// What the program needs.
+        needed: String,
+    },
+    /// The library has refused a key or a certificate.
+    #[error("cannot make a certificate: {0}")]
+    Signing(String),
+}
+
+impl BadCredential {
+    pub(super) fn in_file(self, path: &Path) -> CredentialsError {
+        CredentialsError::Malformed {
+            path: path.to_owned(),
+            problem: self,
+        }
+    }
+}
+
+impl From<rcgen::Error> for BadCredential {
+    fn from(error: rcgen::Error) -> Self {
+        Self::Signing(error.to_string())
+    }
+}

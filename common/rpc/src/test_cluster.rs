@@ -1,0 +1,37 @@
+//! Credentials for tests and benchmarks. Their authority is random, and ends with this process.
+
+use std::sync::LazyLock;
+
+use eggs_proto::ClientIdentity;
+use eggs_proto::credential::{CertificateHolder, IdentityGrant};
+
+use crate::{CertifiedKey, Credentials};
+
+/// The cluster secret.
+pub static AUTHORITY: LazyLock<CertifiedKey> =
+    LazyLock::new(|| CertifiedKey::found_cluster().expect("a new key can sign"));
+
+fn issue(holder: CertificateHolder) -> Credentials {
+    AUTHORITY.issue(holder).expect("the holder is valid").into()
+}
+
+/// The credentials of the operator.
+pub fn operator() -> Credentials {
+    issue(CertificateHolder::Operator)
+}
+
+/// The credentials of a process such as `shard0`, or of `client`. Panics for other names.
+pub fn named(name: impl ToString) -> Credentials {
+    issue(name.to_string().parse().expect("the test names a holder"))
+}
+
+/// The credentials of a restricted client. Its roots are named `root0`, `root1` and so on.
+pub fn restricted(identity: ClientIdentity) -> Credentials {
+    let root_names = (0..identity.roots.len())
+        .map(|at| format!("root{at}"))
+        .collect();
+    issue(CertificateHolder::Identity(IdentityGrant {
+        identity,
+        root_names,
+    }))
+}

@@ -1,0 +1,107 @@
+//! Reads in audited directories. Block servers do not know files, so a file counts as read when a
+//! client gets its extents.
+//!
+//! **Invariant:** a replica logs a read before it sends the reply.
+
+use eggs_cluster::access::AuditLog;
+use eggs_proto::settings::AuditScope;
+use eggs_proto::shard::{
+    InodeHolder, LeasedNames, ShardChange, ShardQuery as Q, ShardReply, ShardRequest,
+};
+use eggs_proto::{CallError, CallResult, GroupId, InodeId};
+use eggs_raft::Node;
+use eggs_rpc::Peer;
+use serde_json::json;
+
+use super::service::ShardService;
+use crate::audited_change::shown;
+
+impl ShardService {
+    /// Logs an answered request if it read in an audited directory, or in an unknown one.
+    pub(super) async fn log_read(
+        &self,
+        node: &Node,
+        peer: &Peer,
+        request: &ShardRequest,
+        reply: &ShardReply,
+    ) -> CallResult<()> {
+        let read = subject_of(request, reply)
+            .filter(|_| peer.is_client && self.access.is_auditing_reads());
+        let Some((verb, inode)) = read else {
+            return Ok(());
+        };
+        let shard = inode.shard();
+        let group = node
+            .group(GroupId::of_shard(shard))
+            .ok_or(CallError::NotHosted)?;
+        let found = group.read_local(|store| {
+            let holder = eggs_shard::inode_holder(shard, store, inode, None)?.holder;
+            eggs_shard::file_name(shard, store, inode).map(|name| (holder, name))
+        });
+        let (dir, name) = match found.map_err(|fault| self.fault.report(&fault))? {
+            (InodeHolder::Directory(dir), name) => (Some(dir), name.as_ref().map(shown)),
+            (InodeHolder::Writer | InodeHolder::Unknown, _) => (None, None),
+        };
+        if let Some(dir) = dir
+            && !self.access.is_audited(dir, AuditScope::Reads).await
+        {
+            return Ok(());
+        }
+        let line = json!({
+            "event": "read",
+            "change": verb,
+            "directories": dir.as_slice(),
+            "names": name.as_slice(),
+            "inode": name.is_none().then_some(inode),
+        });
+        AuditLog::watched(peer, line);
+        Ok(())
+    }
+}
+
+/// The verb and the inode of a request that returned content or names.
+fn subject_of(request: &ShardRequest, reply: &ShardReply) -> Option<(&'static str, InodeId)> {
+    let query = match request {
+        ShardRequest::Query(query)
+        | ShardRequest::QueryAny(query)
+        | ShardRequest::QueryPlaced { query, .. } => query,
+        ShardRequest::Lease(wanted) => {
+            let ShardReply::Leased(Some(lease)) = reply else {
+                return None;
+            };
+            return matches!(lease.names, LeasedNames::All(_)).then_some(("list", wanted.dir));
+        }
+        ShardRequest::Change { change, .. } | ShardRequest::ChangePlaced { change, .. } => {
+            // A copy that shares blocks gives the content away without a read.
+            let ShardChange::ShareExtents(copy) = change else {
+                return None;
+            };
+            return Some(("read", copy.from));
+        }
+        ShardRequest::ChangeFor { .. } | ShardRequest::AwaitRecall(_) => return None,
+    };
+    match query {
+        Q::Extents { file, .. } => Some(("read", *file)),
+        Q::ReadLink { inode } => Some(("readlink", *inode)),
+        Q::List { dir, .. } | Q::Snapshots { dir, .. } => Some(("list", *dir)),
+        Q::ListSorted(listing) => Some(("list", listing.dir)),
+        Q::Lookup { .. }
+        | Q::Stat { .. }
+        | Q::Directory { .. }
+        | Q::VisitTransients { .. }
+        | Q::VisitDirectories { .. }
+        | Q::VisitFiles { .. }
+        | Q::VisitGarbage { .. }
+        | Q::FilesOnService { .. }
+        | Q::Usage
+        | Q::Walk { .. }
+        | Q::GetXattr { .. }
+        | Q::ListXattrs { .. }
+        | Q::Audit { .. }
+        | Q::Tree { .. }
+        | Q::AuditTrees { .. }
+        | Q::DirectoryAtLevel { .. }
+        | Q::TestLock { .. }
+        | Q::Owners { .. } => None,
+    }
+}

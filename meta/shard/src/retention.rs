@@ -1,0 +1,193 @@
+//! Which changes a retention lock could forbid (ADR 82). The leader checks them against the locks
+//! above their directories.
+//!
+//! A lock forbids all changes of stored content, appends included. The shard cannot verify the
+//! bytes that an append stores anew, and the client chooses where replaced content is kept.
+
+use eggs_machine::{Fault, StoreRead};
+use eggs_proto::retention::RetentionDemand;
+use eggs_proto::shard::{BeginCollect, CollectSnapshot, DraftFate, ShardChange as C};
+use eggs_proto::{ShardId, Time};
+
+use crate::draft_terms;
+use crate::records::InodeRecord;
+use crate::state::StateReader;
+
+/// Returns what a change would destroy; `None` if no lock can forbid it.
+pub fn lock_demand(
+    shard: ShardId,
+    store: &dyn StoreRead,
+    change: &C,
+    steady: Time,
+) -> Result<Option<RetentionDemand>, Fault> {
+    let read = StateReader::new(shard, store);
+    let replaced_by = |draft| draft_terms(shard, store, draft).map(|terms| terms?.replaces);
+    let rewritten = match change {
+        C::BeginCollect(BeginCollect { dir, key, inode })
+        | C::CollectSnapshot(CollectSnapshot { dir, key, inode }) => {
+            let found = read.snapshot(*dir, key)?;
+            // A marked snapshot is past saving. So is a directory, which is removed first.
+            let is_last_step = inode.is_directory() && matches!(change, C::CollectSnapshot(_));
+            if is_last_step || found.is_some_and(|found| found.collecting) {
+                return Ok(None);
+            }
+            // A change that is not applied yet may be about to create a missing snapshot.
+            let age_ms = found.map_or(0, |found| steady.ms_since(found.removed_steady));
+            return Ok(Some(RetentionDemand::Erases { dir: *dir, age_ms }));
+        }
+        C::Commit(commit) if commit.draft.is_some() => replaced_by(commit.file)?,
+        C::Commit(commit) => Some(commit.file),
+        C::SaveDraft(save) => save.terms.replaces,
+        C::RenewDraft(renew) => renew.terms.replaces,
+        C::EndDraft(end) => match end.fate {
+            DraftFate::Show => replaced_by(end.file)?,
+            DraftFate::SetAside => None,
+        },
+        C::CreateTransient(_)
+        | C::AddInline(_)
+        | C::AddHole(_)
+        | C::AddExtent(_)
+        | C::ReplaceBlocks(_)
+        | C::CertifyExtent(_)
+        | C::Publish(_)
+        | C::CreateFile(_)
+        | C::Symlink(_)
+        | C::KeepAlive(_)
+        | C::Scrap(_)
+        | C::Unlink(_)
+        | C::AddName(_)
+        | C::Rename(_)
+        | C::SetAttributes(_)
+        | C::SetPolicy(_)
+        | C::ClearPolicy(_)
+        | C::DestroyTransient(_)
+        | C::ScrapForeign(_)
+        | C::RemoveDirectory(_)
+        | C::GarbageErased(_)
+        | C::CreateDirectory(_)
+        | C::AbandonDirectory(_)
+        | C::LinkDirectory(_)
+        | C::LockDentry(_)
+        | C::ReleaseDentry(_)
+        | C::DetachDirectory(_)
+        | C::SettleDirectory(_)
+        | C::CreateWithExtent(_)
+        | C::Undelete(_)
+        | C::ReviveDirectory(_)
+        | C::LockVersion(_)
+        | C::RestoreDentry(_)
+        | C::Reserve(_)
+        | C::ReserveName(_)
+        | C::SetXattr(_)
+        | C::RemoveXattr(_)
+        | C::Repair(_)
+        | C::ReportTrees(_)
+        | C::SettleTrees(_)
+        | C::AdvanceTime(_)
+        | C::BeginHeal(_)
+        | C::FinishHeal(_)
+        | C::ShareExtents(_)
+        | C::AddReference(_)
+        | C::DropReference(_)
+        | C::ReportReferences(_)
+        | C::SettleReferences(_)
+        | C::AssignToHdd(_)
+        | C::SetLocks(_)
+        | C::WatchFiles(_)
+        | C::SettleAbandoned(_)
+        | C::ConvertExtent(_)
+        | C::MarkBlocks(_)
+        | C::RelinkExtent(_)
+        | C::DiscardUnnamed(_)
+        | C::MarkDeleted(_)
+        | C::DiscardVersion(_) => None,
+    };
+    let record = rewritten.map(|file| read.inode(file)).transpose()?;
+    Ok(match record.flatten() {
+        Some(InodeRecord::File(file)) if file.lifecycle.is_linked() && file.size() > 0 => {
+            let holders = file.directories().collect();
+            Some(RetentionDemand::Rewrites { holders })
+        }
+        Some(InodeRecord::File(_) | InodeRecord::Directory(_)) | None => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::Refusal;
+    use eggs_proto::shard::{ContentChange, EndDraft, RenewDraft, Snapshot, UnlinkFile};
+
+    use super::*;
+    use crate::testing::{Bench, ROOT, commit, name, place, terms};
+
+    fn demand(bench: &Bench, change: impl Into<C>, steady: Time) -> Option<RetentionDemand> {
+        lock_demand(ROOT.shard(), &bench.store, &change.into(), steady).unwrap()
+    }
+
+    fn unlink(bench: &mut Bench) -> Snapshot {
+        let unlink = UnlinkFile {
+            dir: ROOT,
+            name: name("a"),
+            expected: None,
+        };
+        bench.change(unlink).unwrap();
+        bench.snapshots(ROOT).remove(0)
+    }
+
+    #[test]
+    fn a_purge_is_for_operators_and_states_the_age_of_the_version() {
+        let mut bench = Bench::new();
+        let (dir, inode) = (ROOT, bench.create_file("a"));
+        let Snapshot {
+            key,
+            removed_steady,
+            ..
+        } = unlink(&mut bench);
+        let later = removed_steady.plus_ms(7);
+        let purge = BeginCollect {
+            dir,
+            key: key.clone(),
+            inode,
+        };
+        let collect = CollectSnapshot { dir, key, inode };
+        let erases = |age_ms| Some(RetentionDemand::Erases { dir, age_ms });
+        assert_eq!(demand(&bench, purge.clone(), later), erases(7));
+        assert_eq!(demand(&bench, collect.clone(), later), erases(7));
+        assert_eq!(bench.change(purge.clone()), Err(Refusal::Forbidden));
+        bench.serve(purge.clone()).unwrap();
+        assert_eq!(demand(&bench, collect.clone(), later), None);
+        bench.serve(collect).unwrap();
+        assert_eq!(demand(&bench, purge, later), erases(0));
+    }
+
+    #[test]
+    fn a_rewrite_concerns_the_directory_of_the_file_and_not_the_place_that_the_client_names() {
+        let mut bench = Bench::new();
+        let (stored, mut elsewhere) = (bench.create_file("a"), place("a"));
+        elsewhere.dir = bench.create_directory("d", 9);
+        let (content, terms) = (bench.inline_content(b"new"), terms(elsewhere, Some(stored)));
+        bench.save(&content, terms.clone()).unwrap();
+        let (file, cookie) = (content.file, content.cookie);
+        let end = |fate| EndDraft {
+            file,
+            cookie,
+            fate,
+            new_name: None,
+        };
+        let append = C::from(commit(stored, ContentChange::Append(vec![1])));
+        let renew = RenewDraft {
+            file,
+            cookie,
+            terms,
+        };
+        let rewrites = Some(RetentionDemand::Rewrites {
+            holders: vec![ROOT],
+        });
+        for change in [append.clone(), renew.into(), end(DraftFate::Show).into()] {
+            assert_eq!(demand(&bench, change, Time(0)), rewrites);
+        }
+        assert_eq!(demand(&bench, end(DraftFate::SetAside), Time(0)), None);
+        unlink(&mut bench);
+        assert_eq!(demand(&bench, append, Time(0)), rewrites, "an old version");
+    }
+}

@@ -1,0 +1,98 @@
+#!/usr/bin/env python3
+"""Prints a software bill of materials in CycloneDX 1.5: the crates of some programs, and the Debian packages of an image.
+
+The same source gives the same document, so it has neither a date nor a serial number.
+"""
+
+import argparse
+import json
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+from urllib.parse import quote
+
+ROOT = Path(__file__).resolve().parent.parent
+# As in scripts/dist.sh.
+FEATURES = "eggs-meta-server/jemalloc,eggs-registry-server/jemalloc"
+
+
+def run(*command):
+    return subprocess.run(command, cwd=ROOT, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def describe(name, version, url):
+    return {"type": "library", "bom-ref": url, "name": name, "version": version, "purl": url}
+
+
+def describe_crate(crate, checksums):
+    name, version = crate["name"], crate["version"]
+    component = describe(name, version, f"pkg:cargo/{name}@{quote(version)}")
+    if crate["license"]:
+        # Old crates write a slash for OR.
+        component["licenses"] = [{"expression": " OR ".join(part.strip() for part in crate["license"].split("/"))}]
+    if checksum := checksums[name, version]:
+        component["hashes"] = [{"alg": "SHA-256", "content": checksum}]
+    return component
+
+
+def find_crates(product, programs):
+    """Returns the crates of the programs and their graph, without the dependencies of tests and build scripts."""
+    host = run("rustc", "--print", "host-tuple").strip()
+    metadata = json.loads(run("cargo", "metadata", "--locked", "--format-version=1", "--filter-platform", host, "--features", FEATURES))
+    locked = tomllib.loads((ROOT / "Cargo.lock").read_text())["package"]
+    checksums = {(crate["name"], crate["version"]): crate.get("checksum") for crate in locked}
+    crates = {crate["id"]: describe_crate(crate, checksums) for crate in metadata["packages"]}
+    needs = {
+        node["id"]: [needed["pkg"] for needed in node["deps"] if any(use["kind"] is None for use in needed["dep_kinds"])]
+        for node in metadata["resolve"]["nodes"]
+    }
+    makers = {target["name"]: crate["id"] for crate in metadata["packages"] for target in crate["targets"] if "bin" in target["kind"]}
+    if unknown := set(programs) - set(makers):
+        sys.exit(f"sbom.py: no crate builds {', '.join(sorted(unknown))}: name programs of this workspace")
+    waiting = [makers[program] for program in programs]
+    components, graph = [], {product: {crates[key]["purl"] for key in waiting}}
+    while waiting:
+        key = waiting.pop()
+        if crates[key]["purl"] not in graph:
+            components.append(crates[key])
+            graph[crates[key]["purl"]] = {crates[needed]["purl"] for needed in needs[key]}
+            waiting += needs[key]
+    return components, graph
+
+
+def find_debian_packages(root):
+    release = (root / "etc/debian_version").read_text().strip()
+    listed = run("dpkg-query", f"--admindir={root.resolve()}/var/lib/dpkg", "-Wf", "${Package} ${Version} ${Architecture}\n")
+    return [
+        describe(name, version, f"pkg:deb/debian/{name}@{quote(version)}?arch={architecture}&distro=debian-{release}")
+        for name, version, architecture in map(str.split, listed.splitlines())
+    ]
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("name", help="of the package or image")
+    parser.add_argument("version")
+    parser.add_argument("programs", nargs="+", type=Path, help="only their file names count")
+    parser.add_argument("--image-root", type=Path, help="the Debian system of an image")
+    given = parser.parse_args()
+    components, graph = find_crates(given.name, [program.name for program in given.programs])
+    if given.image_root:
+        system = find_debian_packages(given.image_root)
+        components += system
+        graph[given.name] |= {package["purl"] for package in system}
+    kind = "container" if given.image_root else "application"
+    document = {
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.5",
+        "version": 1,
+        "metadata": {"component": {"type": kind, "bom-ref": given.name, "name": given.name, "version": given.version}},
+        "components": sorted(components, key=lambda component: component["purl"]),
+        "dependencies": [{"ref": key, "dependsOn": sorted(graph[key])} for key in sorted(graph)],
+    }
+    print(json.dumps(document, indent=1))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,253 @@
+//! The authority of the cluster: it renews certificates and admits new hosts (ADR 81).
+//!
+//! Each process of the registry has the key of the authority in its secret file, and answers by
+//! itself. So processes get new certificates also while the registry has no leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_cluster::access::AuditLog;
+use eggs_cluster::{ClusterClient, GroupError};
+use eggs_proto::authority::{
+    AuthorityReply, AuthorityRequest, CertificateChange, CertificateList, KnownCertificate,
+};
+use eggs_proto::credential::{CertificateClaims, CertificateHolder, JoinToken};
+use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::{AdmissionVerdict, CallError, CallResult, Checksum, Refusal};
+use eggs_registry_state::{known_certificate, revocations};
+use eggs_rpc::{Credentials, Peer, clock};
+
+use crate::queries::unreadable;
+use crate::replica::Replica;
+
+/// Time between two looks at the replicated revocations.
+const FOLLOW_PERIOD: Duration = Duration::from_millis(500);
+/// Time-out of a change of the replicated state. The caller waits three seconds.
+const COMMIT: Duration = Duration::from_secs(2);
+
+/// Answers [`AuthorityRequest`]s.
+pub(crate) struct AuthorityService {
+    pub replica: Arc<Replica>,
+    /// Reaches the leader.
+    pub cluster: ClusterClient,
+}
+
+impl AuthorityService {
+    fn credentials(&self) -> &Credentials {
+        self.cluster.rpc().credentials()
+    }
+
+    /// Copies the revocations from the replicated state into the credential of this process.
+    pub(crate) async fn follow_revocations(&self) {
+        loop {
+            if let Err(error) = self.copy_revocations() {
+                tracing::warn!(%error, "cannot read the revocations");
+            }
+            tokio::time::sleep(FOLLOW_PERIOD).await;
+        }
+    }
+
+    fn copy_revocations(&self) -> CallResult<()> {
+        let revoked = self.replica.group.read_local(revocations);
+        let mut trust = self.credentials().current().trust().clone();
+        trust.add_revocations(&revoked.map_err(|fault| unreadable(&fault))?);
+        if let Some(date) = clock::agreed_date() {
+            self.credentials().hear_date(date);
+        }
+        self.credentials().hear_trust(&trust).map_err(unavailable)
+    }
+
+    pub(crate) async fn answer(
+        &self,
+        peer: &Peer,
+        request: AuthorityRequest,
+    ) -> CallResult<AuthorityReply> {
+        use AuthorityRequest::{CheckIn, Finish, Join, Renew, Replace};
+        match (request, peer.holder()) {
+            (
+                Join {
+                    attempt,
+                    public_keys,
+                },
+                CertificateHolder::Token(token),
+            ) => self.admit_host(peer, token, attempt, &public_keys).await,
+            (Replace { generation }, CertificateHolder::Operator) => {
+                self.replace_authority(peer, generation).await
+            }
+            (Finish { generation }, CertificateHolder::Operator) => {
+                self.finish_replacement(peer, generation).await
+            }
+            (Join { .. } | Replace { .. } | Finish { .. }, _)
+            | (_, CertificateHolder::Token(_)) => Err(CallError::Forbidden),
+            (CheckIn { known, is_stored }, _) => {
+                if is_stored {
+                    self.note_certificate(peer.claims()).await?;
+                }
+                Ok(self.news(Some(known)))
+            }
+            (Renew { public_key }, _) => self.renew_certificate(peer, &public_key).await,
+        }
+    }
+
+    fn news(&self, known: Option<Checksum>) -> AuthorityReply {
+        let own = self.credentials().current();
+        AuthorityReply::News {
+            trust: (known != Some(own.trust_checksum())).then(|| own.trust().clone()),
+            date: clock::agreed_date(),
+        }
+    }
+
+    fn newest_known(&self, holder: &CertificateHolder) -> CallResult<Option<KnownCertificate>> {
+        let known = self
+            .replica
+            .group
+            .read_local(|store| known_certificate(store, &holder.to_string()));
+        known.map_err(|fault| unreadable(&fault))
+    }
+
+    async fn note_certificate(&self, claims: &CertificateClaims) -> CallResult<()> {
+        let is_new =
+            KnownCertificate::from(claims).supersedes(self.newest_known(&claims.holder)?.as_ref());
+        if is_new && self.replica.group.leader().is_some() {
+            // The next check-in makes up for a failure.
+            let _ = self
+                .commit_change(CertificateChange::Note(claims.into()))
+                .await;
+        }
+        Ok(())
+    }
+
+    async fn renew_certificate(
+        &self,
+        peer: &Peer,
+        public_key: &[u8],
+    ) -> CallResult<AuthorityReply> {
+        let date = clock::agreed_date();
+        if date.is_none() && peer.claims().expires.is_some() {
+            return Err(unavailable("this process does not know the date yet"));
+        }
+        self.copy_revocations()?;
+        let (own, mut claims) = (self.credentials().current(), peer.claims().clone());
+        // A process that was off for long has its newest certificate. A forgotten copy has not.
+        let is_superseded = self
+            .newest_known(&claims.holder)?
+            .is_some_and(|known| known.serial > claims.serial);
+        match self.credentials().judge_peer(&claims) {
+            _ if !peer.is_trusted_by(&own) => return Err(CallError::Forbidden),
+            AdmissionVerdict::Accepted => {}
+            AdmissionVerdict::Expired
+                if claims.holder.process_role().is_some() && !is_superseded => {}
+            _refused => return Err(Refusal::Expired.into()),
+        }
+        let expires = date.and_then(|date| claims.due_expiry(date));
+        // Each new serial costs a commit, so a holder cannot have as many as it likes.
+        if let Some(expires) = expires {
+            claims.expires = Some(expires);
+            claims.serial.renewals = claims.serial.renewals.saturating_add(1);
+            if let CertificateHolder::Identity(grant) = &mut claims.holder {
+                grant.identity.expires = expires;
+                let (id, identity) = (self.cluster.next_request_id(), grant.identity.clone());
+                grant.identity = self
+                    .ask_leader(&RegistryRequest::RenewIdentity { id, identity })
+                    .await?;
+            }
+            AuditLog::changed(peer, "renew certificate", &claims.holder.to_string());
+        }
+        let signed = own
+            .sign_claims(claims, public_key)
+            .map_err(|_| CallError::Malformed)?;
+        Ok(AuthorityReply::Signed(vec![signed]))
+    }
+
+    async fn admit_host(
+        &self,
+        peer: &Peer,
+        token: &JoinToken,
+        attempt: u64,
+        public_keys: &[Vec<u8>],
+    ) -> CallResult<AuthorityReply> {
+        let list: CertificateList = self.ask_leader(&RegistryRequest::Certificates).await?;
+        let own = self.credentials().current();
+        let mut trust = own.trust().clone();
+        trust.add_revocations(&list.revoked);
+        if public_keys.len() != token.names.len() || !peer.is_trusted_by(&own) {
+            return Err(CallError::Forbidden);
+        }
+        let mut signed = Vec::new();
+        for (name, public_key) in token.names.iter().zip(public_keys) {
+            let holder = name.parse().map_err(|_| CallError::Malformed)?;
+            let mut claims = CertificateClaims::new(holder, own.trust(), clock::date());
+            // So revoking a name also ends the tokens for it.
+            claims.serial.enrolled = peer.claims().serial.enrolled;
+            if trust.has_revoked(name, claims.serial) {
+                return Err(Refusal::Expired.into());
+            }
+            signed.push(
+                own.sign_claims(claims, public_key)
+                    .map_err(|_| CallError::Malformed)?,
+            );
+        }
+        self.commit_change(CertificateChange::UseToken {
+            token: token.id,
+            attempt,
+        })
+        .await?;
+        AuditLog::changed(peer, "join", &token.names.join(" "));
+        Ok(AuthorityReply::Signed(signed))
+    }
+
+    async fn replace_authority(&self, peer: &Peer, generation: u32) -> CallResult<AuthorityReply> {
+        let own = self.credentials().current();
+        if own.trust().generation == generation && own.trust().previous.is_none() {
+            let next = own.replace_authority().map_err(unavailable)?;
+            self.credentials().adopt_key(&next).map_err(unavailable)?;
+            AuditLog::changed(peer, "replace authority", &generation.to_string());
+        } else if own.trust().generation <= generation {
+            return Err(unavailable(
+                "this process has not heard of the last change yet",
+            ));
+        }
+        // After a failure, this process stays `pending`. A retry elsewhere would make a rival.
+        let _ = self.cluster.store_credentials().await;
+        Ok(self.news(None))
+    }
+
+    async fn finish_replacement(&self, peer: &Peer, generation: u32) -> CallResult<AuthorityReply> {
+        let mut trust = self.credentials().current().trust().clone();
+        if trust.generation != generation {
+            return Err(unavailable("this process has another authority"));
+        }
+        if trust.previous.take().is_some() {
+            self.credentials().hear_trust(&trust).map_err(unavailable)?;
+            AuditLog::changed(peer, "finish authority", &generation.to_string());
+        }
+        self.cluster
+            .store_credentials()
+            .await
+            .map_err(unavailable)?;
+        Ok(self.news(None))
+    }
+
+    async fn commit_change(&self, change: CertificateChange) -> CallResult<()> {
+        let id = self.cluster.next_request_id();
+        self.ask_leader(&RegistryRequest::ChangeCertificates { id, change })
+            .await
+    }
+
+    async fn ask_leader<T: TryFrom<RegistryReply>>(
+        &self,
+        request: &RegistryRequest,
+    ) -> CallResult<T> {
+        self.cluster
+            .registry(request, COMMIT)
+            .await
+            .map_err(|error| match error {
+                GroupError::Refused(refusal) => refusal.into(),
+                other => unavailable(other),
+            })
+    }
+}
+
+fn unavailable(cause: impl ToString) -> CallError {
+    CallError::Unavailable(cause.to_string())
+}
