@@ -428,6 +428,7 @@ int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_pol
 	    eggs_inode_kind(reply.directory.parent) != EGGS_DIRECTORY)
 		return -EPROTO;
 	*parent = reply.directory.parent;
+	policies->is_retention_locked = reply.directory.has_retention_lock;
 	for (u32 i = 0; i < reply.directory.policies.count; i++) {
 		wire_get_policy(&reply.directory.policies.items, &policy);
 		if (!take_policy(&policy, policies))

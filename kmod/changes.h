@@ -161,6 +161,7 @@ struct eggs_policies {
 	bool has_inline;
 	bool has_edit;
 	bool may_append;
+	bool is_retention_locked;
 	u64 flash_bytes_max;
 	u32 stripe_bytes;
 	u32 inline_bytes_max;

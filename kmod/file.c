@@ -41,6 +41,15 @@ static int allow_append(struct file *file)
 	return err ? err : policies.may_append ? 0 : -EROFS;
 }
 
+/* The shard would refuse the commit, but few programs look at the result of close(). */
+static int check_rewritable(struct file *file)
+{
+	struct eggs_policies policies;
+	int err = eggsfs_policies(eggsfs_of(file_inode(file)->i_sb), directory_of(file), &policies);
+
+	return err ? err : policies.is_retention_locked ? -EPERM : 0;
+}
+
 /*
  * Stored bytes never change. So a file that has some can only be opened to append, or to replace
  * all of them: with O_TRUNC, or by a program that does not read, and cuts the file to nothing
@@ -55,6 +64,9 @@ static int begin(struct inode *inode, struct file *file)
 	int err;
 
 	if (appends) {
+		err = check_rewritable(file);
+		if (err)
+			return err;
 		handle->may_append = eggsfs_draft_stat(inode, NULL);
 		if (handle->may_append)
 			return 0;
@@ -77,6 +89,9 @@ static int begin(struct inode *inode, struct file *file)
 	handle->may_append = !stamp.size || (file->f_flags & O_TRUNC);
 	if (appends)
 		return allow_append(file);
+	err = stamp.size ? check_rewritable(file) : 0;
+	if (err)
+		return err;
 	if (!stamp.size || (file->f_flags & O_TRUNC))
 		return eggsfs_draft_begin(inode, file, stamp);
 	return file->f_mode & FMODE_READ ? -EROFS : 0;

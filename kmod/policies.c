@@ -23,8 +23,8 @@ static const struct eggs_policies defaults = {
 	.may_append = true,
 };
 
-/* Takes from @more what @all does not say yet. Returns whether it says everything now. */
-static bool add_missing(struct eggs_policies *all, const struct eggs_policies *more)
+/* Takes from @more what @all does not say yet. */
+static void add_missing(struct eggs_policies *all, const struct eggs_policies *more)
 {
 	if (!all->row_count) {
 		all->row_count = more->row_count;
@@ -46,8 +46,7 @@ static bool add_missing(struct eggs_policies *all, const struct eggs_policies *m
 		all->has_edit = more->has_edit;
 		all->may_append = more->may_append;
 	}
-	return all->row_count && all->has_flash && all->has_stripe && all->has_inline &&
-	       all->has_edit;
+	all->is_retention_locked |= more->is_retention_locked;
 }
 
 static bool find_known(struct eggsfs *fs, u64 dir, struct eggsfs_policy *found)
@@ -94,19 +93,18 @@ static int ask(struct eggsfs *fs, u64 dir, struct eggsfs_policy *found)
 int eggsfs_policies(struct eggsfs *fs, u64 dir, struct eggs_policies *all)
 {
 	struct eggsfs_policy *at = kmalloc(sizeof(*at), GFP_KERNEL);
-	bool is_complete = false;
 	unsigned int depth;
 	int err = 0;
 
 	if (!at)
 		return -ENOMEM;
 	memset(all, 0, sizeof(*all));
-	for (depth = 0; !is_complete && !err && depth < DEPTH_MAX; depth++) {
+	for (depth = 0; depth < DEPTH_MAX; depth++) {
 		if (!find_known(fs, dir, at))
 			err = ask(fs, dir, at);
 		if (err)
 			break;
-		is_complete = add_missing(all, &at->own);
+		add_missing(all, &at->own);
 		if (dir == EGGS_ROOT || at->parent == dir)
 			break;
 		dir = at->parent;

@@ -1438,6 +1438,7 @@ void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *
 	wire_get_list_policy(r, &v->policies);
 	v->removed = eggs_get_bool(r);
 	v->snapshots = eggs_get_int(r, 64);
+	v->has_retention_lock = eggs_get_bool(r);
 }
 
 void wire_get_block_facts(struct eggs_reader *r, struct wire_block_facts *v)

@@ -1354,6 +1354,7 @@ struct wire_directory_info {
 	struct eggs_list policies;
 	bool removed;
 	u64 snapshots;
+	bool has_retention_lock;
 };
 void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *v);
 void wire_get_block_facts(struct eggs_reader *r, struct wire_block_facts *v);

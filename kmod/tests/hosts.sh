@@ -67,6 +67,14 @@ refuses_appends() {
 	grep -q "Read-only" /mnt/error && echo new >hosts/off/f && grep -qx new hosts/off/f'
 }
 check "the policy can forbid appends" refuses_appends
+
+refuses_rewrites() {
+	mkdir "$mount/hosts/vault" && echo kept >"$mount/hosts/vault/f" || return
+	EGGS_CLUSTER_SECRET_FILE=$WORK/cluster/secret/cluster "$PROGRAMS/eggscli" retention lock /hosts/vault --keep 1h --yes || return
+	guest 'cd hosts/vault && timeout 60 sh -c "while (: >>f); do sleep 0.2; done" 2>&1 | grep "not permitted" &&
+	(echo more >f) 2>&1 | grep "not permitted" && grep -qx kept f && echo new >g'
+}
+check "a retention lock refuses to open a file for writing" refuses_rewrites
 revoke() {
 	identity revoke second &&
 		guest 'timeout 60 sh -c "while cat /mnt/second/hosts/f >/dev/null; do sleep 0.2; done" 2>&1 | grep "Permission denied"'

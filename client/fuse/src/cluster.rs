@@ -169,6 +169,15 @@ impl Cluster {
         }
     }
 
+    /// Refuses if a retention lock forbids changing the content of the files of a directory.
+    pub(crate) async fn check_rewritable(&self, dir: InodeId) -> FsResult<()> {
+        match self.client.is_retention_locked(self.inside(dir)).await {
+            Ok(true) => Err(Errno::PERM),
+            Ok(false) | Err(ClientError::Refused(Refusal::NotFound)) => Ok(()),
+            Err(error) => Err(told(error)),
+        }
+    }
+
     /// Refuses if a quota has no room for this many more bytes and files in a directory.
     pub(crate) async fn check_quota(&self, dir: InodeId, bytes: u64, files: u64) -> FsResult<()> {
         let bytes = bytes.into();

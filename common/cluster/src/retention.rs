@@ -68,6 +68,12 @@ impl RetentionWatch {
                 .with_settings(|all| !all.retention_locks.0.is_empty())
     }
 
+    /// Returns true if this directory itself is known to have a retention lock.
+    pub fn has_lock(&self, dir: InodeId) -> bool {
+        self.cluster
+            .with_settings(|all| all.retention_locks.0.contains_key(&dir))
+    }
+
     /// Returns the refusal of a change, which belongs into the log; `None` if it may go on.
     pub async fn check(
         &self,

@@ -127,10 +127,15 @@ fn a_lock_binds_operators(cluster: &TestCluster) -> Result<()> {
     refuses("retention unlock /long/vault")?;
 
     cluster.operate("write /long/vault/below/kept kept")?;
-    for line in ["echo x | tee -a", "echo x | tee"] {
-        let changed = cluster.shell("bash", &format!("{line} long/vault/below/kept"))?;
-        ensure!(!changed.status.success(), "{line}: {changed:?}");
+    // A shell ignores the result of `close`, so `open` has to fail.
+    for line in ["echo x >> kept", "echo x > kept", "echo x >> log"] {
+        let changed = cluster.shell("bash", &format!("cd long/vault/below && {line}"))?;
+        let is_refused = changed.stderr.contains("not permitted");
+        ensure!(is_refused, "{line}: {changed:?}");
     }
+    cluster
+        .shell("bash", "echo x > long/vault/below/new")?
+        .ok()?;
     cluster.operate("rm -r /long/vault")?;
     cluster.operate("rm /long/note")?;
     cluster.operate("policy set /long snapshot --keep 1s --versions 0")?;

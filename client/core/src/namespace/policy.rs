@@ -23,6 +23,7 @@ const CACHE_MAX: usize = 8192;
 struct OwnPolicies {
     parent: InodeId,
     policies: Vec<Policy>,
+    has_retention_lock: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -54,10 +55,17 @@ impl Client {
     ) -> Result<BTreeMap<PolicyKind, InodeId>, ClientError> {
         let chain = self.inner.policy_chain(dir, self.deadline()).await?;
         let mut origins = BTreeMap::new();
-        for (at, policies) in chain.into_iter().rev() {
-            origins.extend(policies.iter().map(|policy| (policy.kind(), at)));
+        for (at, own) in chain.into_iter().rev() {
+            origins.extend(own.policies.iter().map(|policy| (policy.kind(), at)));
         }
         Ok(origins)
+    }
+
+    /// Returns true if a directory or one above it has a retention lock. The shards then refuse to
+    /// change the content of its files. The answer may be one second old.
+    pub async fn is_retention_locked(&self, dir: InodeId) -> Result<bool, ClientError> {
+        let chain = self.inner.policy_chain(dir, self.deadline()).await?;
+        Ok(chain.iter().any(|(_, own)| own.has_retention_lock))
     }
 
     /// Sets a policy for a directory and everything below it. Existing files keep their layout.
@@ -96,7 +104,7 @@ impl Inner {
         }
         let chain = self.policy_chain(dir, deadline).await?;
         let mut set = PolicySet::default();
-        for policy in chain.into_iter().rev().flat_map(|(_, policies)| policies) {
+        for policy in chain.into_iter().rev().flat_map(|(_, own)| own.policies) {
             set.set(policy);
         }
         let set = Arc::new(set);
@@ -109,19 +117,20 @@ impl Inner {
         &self,
         dir: InodeId,
         deadline: Deadline,
-    ) -> Result<Vec<(InodeId, Vec<Policy>)>, ClientError> {
+    ) -> Result<Vec<(InodeId, OwnPolicies)>, ClientError> {
         let mut chain = Vec::new();
         let mut at = dir;
         loop {
             let own = self.own_policies(at, deadline).await?;
-            chain.push((at, own.policies));
-            if own.parent == at || at == InodeId::ROOT {
+            let parent = own.parent;
+            chain.push((at, own));
+            if parent == at || at == InodeId::ROOT {
                 return Ok(chain);
             }
             if chain.len() > DEPTH_MAX {
                 return Err(Refusal::Loop.into());
             }
-            at = own.parent;
+            at = parent;
         }
     }
 
@@ -137,6 +146,7 @@ impl Inner {
         let own = OwnPolicies {
             parent: info.parent,
             policies: info.policies,
+            has_retention_lock: info.has_retention_lock,
         };
         remember(&self.policies.own, dir, own.clone());
         Ok(own)

@@ -174,6 +174,10 @@ impl FileSystem {
         if file.attributes.links == 0 && !file.core.has_writers() {
             return Err(Errno::STALE); // since the lookup, it has become an old version
         }
+        // The shard would refuse the commit, but few programs look at the result of `close`.
+        if file.core.base_size() > 0 && !file.core.is_new() || mode == WriteMode::Append {
+            self.cluster.check_rewritable(file.place.dir).await?;
+        }
         let access = if truncates {
             WriteAccess::free(mode)
         } else {
@@ -257,6 +261,9 @@ impl FileSystem {
         // Few programs look at the result of `close`, so a full directory already refuses this.
         self.cluster.check_quota(place.dir, 1, 1).await?;
         self.cluster.check_owner(who.uid)?;
+        if write_mode(flags) == Some(WriteMode::Append) {
+            self.cluster.check_rewritable(place.dir).await?; // only its first commit would succeed
+        }
         let new = self.owned(who, place.dir, mode).await?;
         let dir = self.cluster.inside(place.dir);
         let mut writer = self

@@ -56,6 +56,7 @@ fn answer(tree: &TrueTree, inode: InodeId) -> ShardReply {
         policies: Vec::new(),
         removed: false,
         snapshots: 0,
+        has_retention_lock: false,
     })
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::{FilePlace, HeldInode, ShardQuery, ShardReply};
+use eggs_proto::shard::{DirectoryInfo, FilePlace, HeldInode, ShardQuery, ShardReply};
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, Cookie, DEPTH_MAX, FeatureLevel, InodeId, Policy,
     PolicyKind,
@@ -109,14 +109,18 @@ impl AccessWatch {
         }
     }
 
-    /// The policies that a directory inherits from the ones above it, `dir` included.
-    pub async fn inherited_policies(
+    /// Turns a directory into a root: it takes over the policies and retention locks that it
+    /// inherits, and becomes its own parent.
+    pub async fn make_root(
         &self,
-        mut dir: InodeId,
+        mut root: DirectoryInfo,
         level: FeatureLevel,
         deadline: Deadline,
-    ) -> CallResult<BTreeMap<PolicyKind, Policy>> {
-        let mut found = BTreeMap::new();
+    ) -> CallResult<DirectoryInfo> {
+        let mut dir = std::mem::replace(&mut root.parent, root.attributes.inode);
+        let mut found: BTreeMap<PolicyKind, Policy> = (root.policies.into_iter())
+            .map(|own| (own.kind(), own))
+            .collect();
         for _ in 0..DEPTH_MAX {
             // Shards of the first level do not know the other query.
             let query = if level == FeatureLevel::FIRST {
@@ -131,12 +135,14 @@ impl AccessWatch {
             for policy in info.policies {
                 found.entry(policy.kind()).or_insert(policy);
             }
+            root.has_retention_lock |= info.has_retention_lock;
             if info.parent == dir {
                 break;
             }
             dir = info.parent;
         }
-        Ok(found)
+        root.policies = found.into_values().collect();
+        Ok(root)
     }
 
     fn now(&self) -> Duration {

@@ -60,6 +60,7 @@ impl SmallTree {
                     policies: Vec::new(),
                     removed: false,
                     snapshots: 0,
+                    has_retention_lock: false,
                 }))
             }
             ShardQuery::Tree { dir } => {

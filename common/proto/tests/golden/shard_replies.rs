@@ -28,6 +28,7 @@ fn shard_replies() {
         policies: Vec::new(),
         removed: true,
         snapshots: 1,
+        has_retention_lock: true,
     };
     let snapshot = Snapshot {
         key: snapshot_key(),
@@ -144,7 +145,7 @@ fn shard_replies() {
             Listing 030101016e81868080808080081a0001
             Target 040101
             Extents 05011d1e02000101018020010a090b0101818680808080800811
-            Directory 0681868080808080081112021314152c2e303281868080808080088184808080808004000101
+            Directory 0681868080808080081112021314152c2e30328186808080808008818480808080800400010101
             Snapshots 07011b016e1c010181868080808080080100000101
             Transients 0801818680808080800801020178018184808080808004016e0101
             Inodes 0901818680808080800801

@@ -155,8 +155,12 @@ async fn a_new_member_gets_a_checkpoint_and_keeps_its_place_over_a_restart() {
     assert!(cluster.group(new, 0).status().purged > Some(100));
     cluster.crash(new).await;
     cluster.start_node(new).await;
-    let members = cluster.group(new, 0).status().members;
-    assert!(members.voters.contains(&node_id(new)), "{members:?}");
+    // The two old voters can commit the promotion alone, and the checkpoint does not contain it.
+    eventually("the new member's knowledge of its vote", async || {
+        let members = cluster.group(new, 0).status().members;
+        members.voters.contains(&node_id(new)).then_some(())
+    })
+    .await;
     // The group needs both other current voters.
     cluster.crash((leader + 2) % 3).await;
     assert_eq!(cluster.add(0, "load").await, count + 1);

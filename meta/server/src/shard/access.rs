@@ -152,7 +152,7 @@ impl ShardService {
     async fn as_root(
         &self,
         identity: &ClientIdentity,
-        mut info: DirectoryInfo,
+        info: DirectoryInfo,
         level: FeatureLevel,
         deadline: Deadline,
     ) -> CallResult<DirectoryInfo> {
@@ -160,14 +160,7 @@ impl ShardService {
         if info.parent == dir || !identity.grants(dir, AccessRight::Read) {
             return Ok(info);
         }
-        let mut policies = self
-            .access
-            .inherited_policies(info.parent, level, deadline)
-            .await?;
-        policies.extend(info.policies.into_iter().map(|own| (own.kind(), own)));
-        info.policies = policies.into_values().collect();
-        info.parent = dir;
-        Ok(info)
+        self.access.make_root(info, level, deadline).await
     }
 }
 

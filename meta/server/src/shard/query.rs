@@ -119,9 +119,12 @@ impl ShardService {
             origin: caller.origin,
             now,
         };
-        eggs_shard::query(shard, store, &context, query)
-            .map_err(|fault| self.fault.report(&fault))?
-            .map_err(CallError::Refused)
+        let mut reply = eggs_shard::query(shard, store, &context, query)
+            .map_err(|fault| self.fault.report(&fault))??;
+        if let ShardReply::Directory(info) = &mut reply {
+            info.has_retention_lock = self.retention.has_lock(info.attributes.inode);
+        }
+        Ok(reply)
     }
 
     /// Runs an audit on a blocking thread, because it takes long. It reads a consistent snapshot,

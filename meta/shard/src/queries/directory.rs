@@ -22,5 +22,6 @@ pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, level: FeatureLevel) -
             DirectoryStatus::Removed(_) => true,
         },
         snapshots: record.snapshots,
+        has_retention_lock: false, // the registry has the locks, so the server fills this in
     }))
 }

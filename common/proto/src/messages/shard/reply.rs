@@ -245,6 +245,8 @@ pub struct DirectoryInfo {
     pub removed: bool,
     /// Number of snapshot dentries in it.
     pub snapshots: u64,
+    /// Whether the directory itself has a retention lock, as far as the server has heard.
+    pub has_retention_lock: bool,
 }
 
 /// An old version.
