@@ -400,13 +400,15 @@ static void policies_of_a_directory(void)
 	static const u8 policies[] = { 2, 1, 2, 5, 1, 4, 6, 2, 1, 3, 0x80, 0x20 };
 	u8 bytes[256], pinned[128];
 	size_t len = golden("ShardReply.Directory", 0, pinned);
+	/* The pinned answer ends with the count of policies and three fields of one byte each. */
+	size_t behind = 3, before = len - behind - 1;
 	struct eggs_policies found;
 	struct eggs_reader r;
 	u64 parent;
 
-	memcpy(bytes, pinned, len - 3);
-	memcpy(bytes + len - 3, policies, sizeof(policies));
-	memcpy(bytes + len - 3 + sizeof(policies), pinned + len - 2, 2);
+	memcpy(bytes, pinned, before);
+	memcpy(bytes + before, policies, sizeof(policies));
+	memcpy(bytes + before + sizeof(policies), pinned + before + 1, behind);
 	eggs_reader_init(&r, bytes, len + sizeof(policies) - 1);
 	check(!eggs_get_directory_reply(&r, &parent, &found) && parent == DIR &&
 		      found.row_count == 2 && found.rows[1].bytes_max == 6 &&

@@ -172,7 +172,7 @@ def test_a_cluster_that_lets_nobody_in(cluster: object, tmp_path: os.PathLike[st
     with open(secret, "w") as file:
         file.write(text.translate(str.maketrans("0123456789", "1234567890")))
     os.chmod(secret, 0o600)
-    with pytest.raises(PermissionError):
+    with pytest.raises(ValueError, match="damaged"):
         eggsfs.connect(secret_file=secret)
     with pytest.raises(FileNotFoundError):
         eggsfs.connect(secret_file=secret + "?")
