@@ -39,7 +39,6 @@ mod publish_barrier;
 mod reading;
 mod spool;
 mod store;
-mod walk_ahead;
 mod xattrs;
 
 pub use cluster::Cluster;

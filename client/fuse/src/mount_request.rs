@@ -45,6 +45,7 @@ operations! {
     Fsync = "fsync",
     Opendir = "opendir",
     Readdir = "readdir",
+    Readdirplus = "readdirplus",
     Releasedir = "releasedir",
     Fsyncdir = "fsyncdir",
     Statfs = "statfs",

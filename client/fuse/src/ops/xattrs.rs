@@ -74,9 +74,7 @@ impl FileSystem {
             attributes,
             ..SetattrRequest::default()
         };
-        self.setattr(who, id, change).await?;
-        self.drop_attributes(id); // the kernel does not expect another mode after `setxattr`
-        Ok(())
+        self.setattr(who, id, change).await.map(drop)
     }
 
     /// Removes an extended attribute.

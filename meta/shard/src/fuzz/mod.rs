@@ -5,23 +5,19 @@ mod relink;
 mod versions;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use eggs_machine::{ApplyContext, Fault, MemoryStore, StateMachine};
 use eggs_proto::audit::AuditCursor;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    DirectoryCursor, Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames, NameScope,
-    NewTransient, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing, StartedFile,
-    Touched,
+    DirectoryCursor, Lease, LeasedName, LeasedNames, NameScope, NewTransient, ShardChange as C,
+    ShardQuery as Q, ShardReply, SortedListing, StartedFile, Touched,
 };
 use eggs_proto::{
     BlockId, BlockServiceId, Cookie, InodeId, NameHash, ShardId, Time, decode, encode,
 };
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
 
-use crate::leader::{grant, with_directory_of};
-use crate::state::StateReader;
 use crate::testing::Bench;
 use crate::{ShardCommand, ShardMachine};
 use generator::ChangeGenerator;
@@ -114,28 +110,43 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
     }
 }
 
-/// What a lease of each directory tells.
-fn directories(bench: &Bench) -> BTreeMap<InodeId, Lease> {
+/// The entries of all directories, as clients see them.
+fn directories(bench: &Bench) -> BTreeMap<InodeId, ShardReply> {
+    let ask = |query: Q| bench.query_as(PeerRole::Server, &query);
     let visit = Q::VisitDirectories {
         after: None,
         limit: 4096,
     };
-    let Ok(ShardReply::Inodes { inodes, .. }) = bench.query_as(PeerRole::Server, &visit) else {
+    let Ok(ShardReply::Inodes { inodes, .. }) = ask(visit) else {
         unreachable!("directories can always be visited");
     };
-    let read = StateReader::new(ShardId(0), &bench.store);
     let seen = inodes.into_iter().filter_map(|dir| {
-        let wanted = LeaseRequest {
-            client: 1,
-            dir,
-            known: 0,
-            names_max: u32::MAX,
-            detail: LeaseDetail::Attributes,
+        let attributes = match ask(Q::Stat { inode: dir }) {
+            Ok(ShardReply::Attributes(attributes)) => attributes,
+            _ => return None,
         };
-        match grant::describe(read, &wanted, (1, Duration::ZERO), |_| false) {
-            Ok(ShardReply::Leased(lease)) => Some((dir, lease?)),
-            _locked => None,
-        }
+        let list = Q::List {
+            dir,
+            after: None,
+            limit: 4096,
+        };
+        let names = match ask(list) {
+            Ok(ShardReply::Listing { entries, .. }) => entries,
+            _ => Vec::new(),
+        };
+        let names = names.into_iter().map(|entry| LeasedName {
+            name: entry.name,
+            inode: entry.dentry.inode,
+            // A commit that leaves an old version changes this time without ending leases.
+            created: Time(0),
+        });
+        let lease = Lease {
+            id: 1,
+            ms: 0,
+            attributes,
+            names: LeasedNames::All(names.collect()),
+        };
+        Some((dir, ShardReply::Leased(Some(lease))))
     });
     seen.collect()
 }
@@ -144,48 +155,26 @@ fn directories(bench: &Bench) -> BTreeMap<InodeId, Lease> {
 fn touched_by(change: &C, bench: &Bench) -> Touched {
     if let C::DestroyTransient(destroy) = change
         && let Ok(Some(terms)) = crate::draft_terms(ShardId(0), &bench.store, destroy.file)
-        && terms.replaces.is_none()
     {
         return Touched::One(terms.place.dir);
     }
-    let read = StateReader::new(ShardId(0), &bench.store);
-    with_directory_of(read, Touched::by(change), Touched::file(change)).unwrap()
+    Touched::by(change)
 }
 
-/// Leases depend on this: a change must name each directory in which it alters what a lease has
-/// told. Its sender, who keeps the lease, must be able to tell the file by its inode or its name.
+/// Leases depend on this: a change must name each directory that it alters.
 fn check_touched(
-    (change, touched): (&C, Touched),
-    before: &BTreeMap<InodeId, Lease>,
+    touched: Touched,
+    before: &BTreeMap<InodeId, ShardReply>,
     bench: &Bench,
-) -> BTreeMap<InodeId, Lease> {
+) -> BTreeMap<InodeId, ShardReply> {
     let after = directories(bench);
-    let names_of = |lease: Option<&Lease>| match lease.map(|lease| &lease.names) {
-        Some(LeasedNames::All(names)) => Some(names.clone()),
-        Some(LeasedNames::AsKnown | LeasedNames::TooMany) | None => None,
-    };
-    for (dir, seen) in before.iter().filter(|_| touched != Touched::Any) {
-        let (old, new) = (names_of(Some(seen)), names_of(after.get(dir)));
-        if touched != Touched::One(*dir) {
-            let attributes = after.get(dir).map(|lease| lease.attributes);
-            assert_eq!(attributes, Some(seen.attributes), "{change:?}");
-            // A commit that leaves an old version changes the time of the name without ending leases.
-            let key = |leased: &LeasedName| (leased.name.clone(), leased.inode);
-            let keys = |names: &Vec<LeasedName>| names.iter().map(key).collect::<Vec<_>>();
-            let (old, new) = (old.as_ref().map(keys), new.as_ref().map(keys));
-            assert_eq!(old, new, "{change:?}");
-        }
-        for old in old.iter().flatten().filter(|old| old.file.is_some()) {
-            let is_kept = |new: &&LeasedName| (&new.name, new.inode) == (&old.name, old.inode);
-            let Some(new) = new.iter().flatten().find(is_kept) else {
-                continue;
-            };
-            let is_told = Touched::file(change) == Some(old.inode) || new.created != old.created;
-            assert!(
-                new.file == old.file || (is_told && touched == Touched::One(*dir)),
-                "{change:?} has turned {old:?} into {new:?}"
-            );
-        }
+    for (dir, seen) in before {
+        let is_touched = touched == Touched::Any || touched == Touched::One(*dir);
+        assert!(
+            is_touched || after.get(dir) == Some(seen),
+            "{dir} was altered by a change of {touched:?}: {seen:?}, {:?}",
+            after.get(dir)
+        );
     }
     after
 }
@@ -222,7 +211,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         }
         let change = generator.change(&bench);
         let kind = change.kind();
-        let (sent, touched) = (change.clone(), touched_by(&change, &bench));
+        let touched = touched_by(&change, &bench);
         let answer = if generator.below(10) == 0 {
             let command = ShardCommand {
                 change,
@@ -233,7 +222,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         } else {
             bench.serve(change)
         };
-        seen = check_touched((&sent, touched), &seen, &bench);
+        seen = check_touched(touched, &seen, &bench);
         if answer.is_ok() {
             *accepted.entry(kind).or_insert(0) += 1;
         }
