@@ -23,7 +23,8 @@ const FORWARDED_BYTES: u64 = 100_000;
 
 /// The listeners of a cluster, and the identity that misbehaves there.
 pub struct HostilePeers {
-    pub servers: Vec<SocketAddr>,
+    /// Each with a kind of request that it takes.
+    pub servers: Vec<(SocketAddr, MessageKind)>,
     pub dashboard: SocketAddr,
     pub guest: ClientConfig,
 }
@@ -34,7 +35,8 @@ impl HostilePeers {
         let mut files = getrlimit(Resource::Nofile);
         files.current = files.maximum;
         setrlimit(Resource::Nofile, files).context("raise the limit of open files")?;
-        let listeners = self.servers.iter().chain([&self.dashboard]).cycle();
+        let listeners = self.servers.iter().map(|(address, _)| address);
+        let listeners = listeners.chain([&self.dashboard]).cycle();
         for (number, address) in (0..SILENT_CONNECTIONS).zip(listeners) {
             tasks.spawn(stay_silent(*address, RAMP * number / SILENT_CONNECTIONS));
         }
@@ -59,11 +61,14 @@ async fn stay_silent(address: SocketAddr, delay: Duration) -> Result<()> {
 }
 
 /// Sends a request through a relay that soon stops forwarding it.
-async fn stall_request(guest: eggs_rpc::Client, server: SocketAddr, payload: Bytes) -> Result<()> {
+async fn stall_request(
+    guest: eggs_rpc::Client,
+    (server, kind): (SocketAddr, MessageKind),
+    payload: Bytes,
+) -> Result<()> {
     let relay = TcpListener::bind("127.0.0.1:0").await?;
     let (address, patience) = (relay.local_addr()?, Duration::from_secs(60));
-    // The limit of bandwidth would hold back a request for a block before it takes memory.
-    let call = guest.call(address, MessageKind::Shard, patience, Bytes::new(), payload);
+    let call = guest.call(address, kind, patience, Bytes::new(), payload);
     let mut far = TcpStream::connect(server).await?;
     let forward = async {
         let (mut near, _) = relay.accept().await?;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use eggs_client::{Client, ClientConfig, FollowLast};
 use eggs_harness::{ClusterOptions, TestCluster};
-use eggs_proto::ProcessRole;
+use eggs_proto::{MessageKind, ProcessRole};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
@@ -53,18 +53,14 @@ pub fn measure(
     for name in ["quiet/file", "loud/file"] {
         std::fs::write(cluster.mount().join(name), vec![1; FILE_BYTES as usize])?;
     }
-    runtime.block_on(crate::idle::settled(&cluster))?;
     let quiet = runtime.block_on(Client::connect(quiet))?;
     let map = quiet.cluster().map();
-    let servers = map
-        .nodes
-        .iter()
-        .map(|info| info.node)
-        .filter(|node| !matches!(node.role(), ProcessRole::Gc | ProcessRole::Client));
+    let servers = map.nodes.iter().filter_map(|info| {
+        let address = quiet.cluster().address(info.node)?;
+        Some((address, request_kind(info.node.role())?))
+    });
     let hostile = HostilePeers {
-        servers: servers
-            .filter_map(|node| quiet.cluster().address(node))
-            .collect(),
+        servers: servers.collect(),
         dashboard: cluster.http(),
         guest: loud.clone(),
     };
@@ -104,6 +100,17 @@ pub fn measure(
         );
     }
     Ok(())
+}
+
+/// The requests that clients send to processes of a role.
+const fn request_kind(role: ProcessRole) -> Option<MessageKind> {
+    match role {
+        ProcessRole::Shard => Some(MessageKind::Shard),
+        ProcessRole::Cdc => Some(MessageKind::Cdc),
+        ProcessRole::Blocks => Some(MessageKind::Block),
+        ProcessRole::Registry => Some(MessageKind::Registry),
+        ProcessRole::Gc | ProcessRole::Client => None,
+    }
 }
 
 fn p99(micros: &mut [u32]) -> f64 {
