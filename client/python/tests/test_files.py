@@ -160,7 +160,7 @@ def test_errors_are_those_of_local_files(fs: eggsfs.FileSystem, home: str) -> No
     assert raised.value.filename2 == f"{home}/dir"
 
 
-def test_a_cluster_that_lets_nobody_in(cluster: object, tmp_path: os.PathLike[str]) -> None:
+def test_connect_reports_bad_secrets_and_a_missing_cluster(cluster: object, tmp_path: os.PathLike[str]) -> None:
     secret = os.path.join(tmp_path, "secret")
     with open(os.environ["EGGS_SECRET_FILE"]) as file:
         text = file.read()
