@@ -20,7 +20,7 @@ make_files() {
 
 mount_fuse() {
 	guest "mkdir /mnt/fuse; $PROGRAMS/eggsfuse --registry 127.0.0.1:10001 --secret-file $WORK/cluster/secret/client --mount /mnt/fuse \
-		--cache-ms 1000 --spool-dir /mnt --ready-file /mnt/ready >/mnt/work/fuse.log 2>&1 &
+		--spool-dir /mnt --ready-file /mnt/ready >/mnt/work/fuse.log 2>&1 &
 	for wait in {1..100}; do [ -e /mnt/ready ] && exit 0; sleep 0.1; done; cat /mnt/work/fuse.log; exit 1"
 }
 

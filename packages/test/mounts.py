@@ -18,7 +18,7 @@ REFUSED = [
     ('eggsfs', 'secret_file=/etc/eggsfs/cluster.conf', 32, 'chmod 600 /etc/eggsfs/cluster.conf'),
     ('eggsfs', 'kernel', 2, 'install eggsfs-dkms'),
     ('eggsfs', 'kernel,inode32', 1, 'leave --inode32 out'),
-    ('eggsfs', 'cache_ms=soon', 32, "invalid value 'soon'"),
+    ('eggsfs', 'cache_size=much', 32, "invalid value 'much'"),
     ('10.0.0.1:1', 'rw', 32, 'cannot be used'),
 ]
 
@@ -28,7 +28,7 @@ def mount(hosts):
     host.sh(BEGIN)
     told('a cluster runs')
 
-    host.sh('mount -t eggsfs 10.0.0.1:7000:/ /data -o cache_ms=100,noexec,_netdev; echo one >/data/file; echo two >>/data/file')
+    host.sh('mount -t eggsfs 10.0.0.1:7000:/ /data -o read_from=any,noexec,_netdev; echo one >/data/file; echo two >>/data/file')
     assert host.sh('cat /data/file') == 'one\ntwo\n', 'the second line is not appended'
     flags = host.sh('findmnt -no OPTIONS /data').split(',')
     assert {'rw', 'nodev', 'nosuid', 'noexec'} <= set(flags), flags

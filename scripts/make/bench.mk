@@ -21,8 +21,14 @@ bench-data: $(MEASURED) ## content in depth; BASELINE=DIR runs the programs of a
 	$(if $(BASELINE),$(BASELINE)/eggsbench $(ARGS) data $(DATA))
 	$(BENCH) data $(DATA)
 
-bench-mount: $(MEASURED) ## small files and trees through the mount; with BASELINE=DIR two builds take turns
+bench-mount: $(MEASURED) $(if $(IS_ROOT),bench-jobs) ## also small files and trees through the mount; with BASELINE=DIR two builds take turns
 	$(if $(BASELINE),BASELINE=$(BASELINE)) $(BENCH) mount $(MOUNT)
+
+JOB_PACKAGES := $(CARGO_TARGET_DIR)/jobs/packages
+bench-jobs: $(MEASURED) ## whole jobs on the mount, beside MooseFS if it is installed; needs root; JOBS="--only tar,find" for some
+	@test -d $(JOB_PACKAGES) || { scripts/deps.sh python && python3 -m venv $(JOB_PACKAGES)-pip && \
+		$(JOB_PACKAGES)-pip/bin/pip install -q --target $(JOB_PACKAGES) numpy==2.4.6; }
+	PATH="$(MEASURED_BIN):$$PATH" scripts/with-cluster.sh chaos/bench/jobs/run.sh $(JOB_PACKAGES) $(JOBS)
 
 bench-repair: $(MEASURED) ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
 	$(BENCH) repair

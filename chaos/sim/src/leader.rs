@@ -210,13 +210,8 @@ impl World {
         let epoch = (group.term, group.late_commits);
         let reply = self.decide_as_leader(at, |leader, now, store| {
             let until = now + LEASE_MAX;
-            match leader
-                .rules
-                .grant(now, store, Reign { epoch, until }, wanted)?
-            {
-                Some(lease) => lease.reply(now, store),
-                None => Ok(Ok(ShardReply::Leased(None))),
-            }
+            let reign = Reign { epoch, until };
+            leader.rules.grant(now, store, reign, wanted)
         });
         Ok(reply??)
     }

@@ -15,8 +15,8 @@ use eggs_proto::{AttributeChange, SpecialKind, Xattr};
 use fuser::{
     BsdFileFlags, CopyFileRangeFlags, FileHandle, Filesystem, FopenFlags, INodeNo, IoctlFlags,
     KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectory, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek,
-    ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyIoctl, ReplyLock, ReplyLseek, ReplyOpen,
+    ReplyStatfs, ReplyWrite, ReplyXattr, Request, RequestId, TimeOrNow, WriteFlags,
 };
 use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
@@ -80,7 +80,7 @@ impl FuseAdapter {
 
 impl Filesystem for FuseAdapter {
     fn init(&mut self, _req: &Request, config: &mut KernelConfig) -> io::Result<()> {
-        kernel_options::negotiate(&self.fs.settings, config);
+        kernel_options::negotiate(config);
         Ok(())
     }
 
@@ -100,8 +100,7 @@ impl Filesystem for FuseAdapter {
         let place = take!(entry_name(parent, name), reply);
         let caller = Caller::of(req);
         self.query((request, req), &[], |fs| async move {
-            let lease = fs.lease_of(place.dir);
-            answer_lookup(&fs, reply, fs.lookup(caller, place).await, lease);
+            answer_lookup(&fs, reply, &place, fs.lookup(caller, place.clone()).await);
         });
     }
 
@@ -117,8 +116,7 @@ impl Filesystem for FuseAdapter {
         // Each path leads through directories, so those do not wait for the closes in them.
         let file = Some(inode).filter(|inode| !inode.is_directory());
         self.query((request, req), file.as_slice(), |fs| async move {
-            let lease = fs.lease_of(inode);
-            answer_attributes(&fs, reply, fs.getattr_by(caller, ino).await, lease);
+            answer_attributes(&fs, reply, fs.getattr_by(caller, ino).await);
         });
     }
 
@@ -158,8 +156,7 @@ impl Filesystem for FuseAdapter {
             attributes,
         };
         self.later(request, &[inode], |fs| async move {
-            let lease = fs.lease_of(inode);
-            answer_attributes(&fs, reply, fs.setattr(caller, ino, change).await, lease);
+            answer_attributes(&fs, reply, fs.setattr(caller, ino, change).await);
         });
     }
 
@@ -541,22 +538,6 @@ impl Filesystem for FuseAdapter {
         let directory = take!(self.fs.handles.directory(fh.0), reply);
         self.query((request, req), &[inode], |fs| async move {
             listing::names(&fs, &directory, offset, reply).await;
-        });
-    }
-
-    fn readdirplus(
-        &self,
-        req: &Request,
-        ino: INodeNo,
-        fh: FileHandle,
-        offset: u64,
-        reply: ReplyDirectoryPlus,
-    ) {
-        let request = MountRequest::new(MountOperation::Readdirplus, req);
-        let inode = take!(inode(ino), reply);
-        let directory = take!(self.fs.handles.directory(fh.0), reply);
-        self.query((request, req), &[inode], |fs| async move {
-            listing::entries(&fs, &directory, offset, reply).await;
         });
     }
 

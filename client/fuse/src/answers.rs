@@ -4,17 +4,17 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::{Duration, SystemTime};
 
-use eggs_proto::{Attributes, InodeId, InodeKind, Name};
+use eggs_proto::{InodeId, InodeKind, Name};
 use fuser::{
-    FileAttr, FileHandle, FopenFlags, Generation, INodeNo, ReplyAttr, ReplyCreate, ReplyEmpty,
-    ReplyEntry, ReplyXattr, Request,
+    FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, ReplyAttr, ReplyCreate,
+    ReplyEmpty, ReplyEntry, ReplyXattr, Request,
 };
 
-use crate::attr::{file_attr, file_type, inode, node, short_number};
+use crate::attr::{file_attr, inode, node, short_number};
 use crate::directory::{DirectoryItem, ItemTaken};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::ops::{LeaseEnd, OpenedAs, OpenedFile, SeenAttributes};
+use crate::ops::{OpenedAs, OpenedFile, SeenAttributes};
 use eggs_proto::cdc::EntryName;
 
 /// Block size of `statfs`, in bytes.
@@ -23,6 +23,8 @@ pub(crate) const STATFS_BYTES: u32 = 4096;
 pub(crate) const OVERFLOW_ID: u32 = 65534;
 /// Inode numbers are never used again.
 pub(crate) const GENERATION: Generation = Generation(0);
+/// The kernel rounds a time-out up to its next tick, and needs a moment to take an answer.
+const LEASE_MARGIN: Duration = Duration::from_millis(12);
 
 /// The number that programs see.
 pub(crate) fn shown_number(fs: &FileSystem, inode: InodeId) -> INodeNo {
@@ -49,25 +51,18 @@ pub(crate) fn entry_attr(seen: &SeenAttributes) -> FileAttr {
     }
 }
 
-/// How long the kernel may use attributes by `--cache-ms`.
-pub(crate) const fn ttl(seen: &SeenAttributes, cache: Duration) -> Duration {
+/// How long the kernel may use what a lease guarantees for this long. A paused mount leaves nothing
+/// stale, because the time-out ends by itself.
+const fn time_out(guaranteed: Duration) -> Duration {
+    guaranteed.saturating_sub(LEASE_MARGIN)
+}
+
+/// How long the kernel may use attributes.
+fn attributes_time_out(fs: &FileSystem, seen: &SeenAttributes) -> Duration {
     if seen.is_volatile {
         Duration::ZERO
     } else {
-        cache
-    }
-}
-
-/// Attributes of a listed entry. An open node keeps its own, and the next lookup chooses one.
-pub(crate) fn listed(fs: &FileSystem, attributes: Attributes) -> SeenAttributes {
-    let seen = SeenAttributes::closed(attributes);
-    let own = fs
-        .files
-        .get(seen.node)
-        .and_then(|open| open.view.lock().attributes);
-    match own {
-        None if fs.files.nodes_of(attributes.inode).is_empty() => seen,
-        own => SeenAttributes::open(seen.node, own.unwrap_or(attributes)),
+        time_out(fs.cluster.attributes_last(&seen.attributes))
     }
 }
 
@@ -117,45 +112,43 @@ pub(crate) fn answer_xattr(reply: ReplyXattr, size: u32, outcome: FsResult<Vec<u
 }
 
 /// Answers a lookup. The kernel keeps a name for as long as the lease of its directory lasts, also
-/// a missing one. It asks each time for that of a file, whose node depends on its version.
+/// a missing one. The node of a file depends on its version, so its name lasts only as long as its
+/// attributes.
 pub(crate) fn answer_lookup(
     fs: &FileSystem,
     reply: ReplyEntry,
+    place: &EntryName,
     outcome: FsResult<SeenAttributes>,
-    lease: LeaseEnd,
 ) {
+    let name_time_out = |inode| time_out(fs.cluster.name_lasts(place, inode));
     match outcome {
         Ok(seen) => {
-            let kept = ttl(&seen, fs.settings.cache);
-            let name = match seen.attributes.inode.kind() {
-                InodeKind::File => kept,
-                InodeKind::Directory | InodeKind::Symlink => kept.max(lease.left()),
-            };
+            let inode = seen.attributes.inode;
+            let (mut name, mut kept) = (name_time_out(Some(inode)), attributes_time_out(fs, &seen));
+            if inode.kind() == InodeKind::File {
+                name = name.min(kept);
+            }
+            if fs.settings.inode32 {
+                kept = Duration::ZERO; // an entry cannot have the short number
+            }
             reply.entry_with_ttls(&kept, &name, &entry_attr(&seen), GENERATION);
         }
-        Err(Errno::NOENT) if !lease.left().is_zero() => {
-            let missing = FileAttr {
-                ino: INodeNo(0),
-                ..nothing_known(InodeId::ROOT)
-            };
-            reply.entry(&lease.left(), &missing, GENERATION);
-        }
+        Err(Errno::NOENT) => match name_time_out(None) {
+            Duration::ZERO => reply.error(Errno::NOENT.into()),
+            kept => reply.entry(&kept, &MISSING, GENERATION),
+        },
         Err(errno) => reply.error(errno.into()),
     }
 }
 
-/// Answers with attributes. The kernel keeps those of a directory for as long as its lease lasts.
+/// Answers with attributes. The kernel keeps them for as long as a lease covers them.
 pub(crate) fn answer_attributes(
     fs: &FileSystem,
     reply: ReplyAttr,
     outcome: FsResult<SeenAttributes>,
-    lease: LeaseEnd,
 ) {
     match outcome {
-        Ok(seen) => {
-            let kept = ttl(&seen, fs.settings.cache).max(lease.left());
-            reply.attr(&kept, &shown_attr(fs, &seen));
-        }
+        Ok(seen) => reply.attr(&attributes_time_out(fs, &seen), &shown_attr(fs, &seen)),
         Err(errno) => reply.error(errno.into()),
     }
 }
@@ -215,29 +208,21 @@ pub(crate) const fn taken(full: bool) -> ItemTaken {
     if full { ItemTaken::No } else { ItemTaken::Yes }
 }
 
-/// Attributes that the kernel does not look at, or asks for again at once.
-pub(crate) fn nothing_known(inode: InodeId) -> FileAttr {
-    let time = SystemTime::UNIX_EPOCH;
-    let kind = inode.kind();
-    FileAttr {
-        ino: node(inode),
-        size: 0,
-        blocks: 0,
-        atime: time,
-        mtime: time,
-        ctime: time,
-        crtime: time,
-        kind: file_type(kind, 0),
-        perm: if kind == InodeKind::Directory {
-            0o755
-        } else {
-            0o644
-        },
-        nlink: 1,
-        uid: 0,
-        gid: 0,
-        rdev: 0,
-        blksize: STATFS_BYTES,
-        flags: 0,
-    }
-}
+/// The entry of a missing name. The kernel looks only at its number.
+const MISSING: FileAttr = FileAttr {
+    ino: INodeNo(0),
+    size: 0,
+    blocks: 0,
+    atime: SystemTime::UNIX_EPOCH,
+    mtime: SystemTime::UNIX_EPOCH,
+    ctime: SystemTime::UNIX_EPOCH,
+    crtime: SystemTime::UNIX_EPOCH,
+    kind: FileType::RegularFile,
+    perm: 0,
+    nlink: 0,
+    uid: 0,
+    gid: 0,
+    rdev: 0,
+    blksize: 0,
+    flags: 0,
+};

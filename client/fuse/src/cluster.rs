@@ -1,5 +1,7 @@
 //! The cluster behind the mount.
 
+use std::time::Duration;
+
 use eggs_client::{Client, ClientError, Page, RenameEntry};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{DirectoryCursor, Replace};
@@ -18,13 +20,6 @@ pub(crate) struct RenameRequest {
     pub(crate) target: EntryName,
     /// What to do if the target is taken.
     pub(crate) replace: Replace,
-}
-
-/// How much is wanted of each entry of a listing.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ListDetail {
-    Names,
-    Attributes,
 }
 
 /// How much fits, for `statfs`.
@@ -133,19 +128,35 @@ pub(crate) fn made(inode: InodeId, size: usize, new: NewAttributes) -> Attribute
 }
 
 impl Cluster {
-    /// A page of a directory in order of (hash, name).
+    /// A page of a directory in order of (hash, name). The first one is all of a small directory.
     pub(crate) async fn list(
         &self,
         dir: InodeId,
-        (after, limit): (Option<DirectoryCursor>, u32),
-        detail: ListDetail,
+        after: Option<DirectoryCursor>,
+        limit: u32,
     ) -> FsResult<Page> {
         let dir = self.inside(dir);
-        let page = match detail {
-            ListDetail::Names => self.client.list(dir, after, limit).await,
-            ListDetail::Attributes => self.client.list_with_attributes(dir, after, limit).await,
-        };
-        page.map_err(told)
+        if after.is_none()
+            && let Some(entries) = self.client.list_leased(dir).await
+        {
+            let more = false;
+            return Ok(Page { entries, more });
+        }
+        self.client.list(dir, after, limit).await.map_err(told)
+    }
+
+    /// For how long no other client changes these attributes.
+    pub(crate) fn attributes_last(&self, attributes: &Attributes) -> Duration {
+        let inode = self.inside(attributes.inode);
+        self.client.attributes_last(&Attributes {
+            inode,
+            ..*attributes
+        })
+    }
+
+    /// For how long no other client changes what a name stands for.
+    pub(crate) fn name_lasts(&self, place: &EntryName, inode: Option<InodeId>) -> Duration {
+        (self.client).name_lasts(self.inside(place.dir), &place.name, inode)
     }
 
     pub(crate) async fn add_name(

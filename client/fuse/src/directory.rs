@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use eggs_proto::shard::{Dentry, DirectoryCursor, ListEntry};
 use eggs_proto::{Attributes, InodeId, Name, NameHash, Time};
 
-use crate::cluster::{Cluster, ListDetail};
+use crate::cluster::Cluster;
 use crate::errno::FsResult;
 use crate::open_files::OpenFiles;
 
@@ -36,7 +36,6 @@ struct Cursor {
     /// Offset of the entry before the first buffered one.
     position: u64,
     buffered: VecDeque<ListEntry>,
-    detail: Option<ListDetail>,
     /// Where to fetch on.
     after: Option<DirectoryCursor>,
     finished: bool,
@@ -66,7 +65,6 @@ impl OpenDirectory {
     pub(crate) async fn read(
         &self,
         (cluster, files): (&Cluster, &OpenFiles),
-        detail: ListDetail,
         offset: u64,
         mut take: impl FnMut(u64, DirectoryItem<'_>) -> ItemTaken + Send,
     ) -> FsResult<()> {
@@ -83,10 +81,10 @@ impl OpenDirectory {
                 return Ok(());
             }
             offset = AFTER_DOTS;
-            cursor.seek(offset, detail); // also after rewinddir: what is buffered is old
+            cursor.seek(offset); // also after rewinddir: what is buffered is old
         }
-        if cursor.position != offset || cursor.detail != Some(detail) {
-            cursor.seek(offset, detail);
+        if cursor.position != offset {
+            cursor.seek(offset);
         }
         loop {
             while let Some(entry) = cursor.buffered.front() {
@@ -103,7 +101,7 @@ impl OpenDirectory {
             let from = cursor.after.clone();
             // Taken first: a file that is shown meanwhile is in one of the two.
             let new_files = files.in_directory(self.dir);
-            cursor.fetch(cluster, self.dir, detail).await?;
+            cursor.fetch(cluster, self.dir).await?;
             cursor.merge(new_files, from.as_ref());
         }
     }
@@ -119,31 +117,25 @@ pub enum ItemTaken {
 }
 
 impl Cursor {
-    fn seek(&mut self, offset: u64, detail: ListDetail) {
+    fn seek(&mut self, offset: u64) {
         let from_hash = |hash| DirectoryCursor {
             hash: NameHash(hash),
             name: None,
         };
         *self = Self {
             position: offset,
-            detail: Some(detail),
             after: (offset > AFTER_DOTS).then(|| from_hash(offset + 1)),
             ..Self::default()
         };
     }
 
-    async fn fetch(&mut self, cluster: &Cluster, dir: InodeId, detail: ListDetail) -> FsResult<()> {
-        let listing = cluster
-            .list(dir, (self.after.clone(), FETCH), detail)
-            .await?;
+    async fn fetch(&mut self, cluster: &Cluster, dir: InodeId) -> FsResult<()> {
+        let listing = cluster.list(dir, self.after.clone(), FETCH).await?;
         if let Some(last) = listing.entries.last() {
             self.after = Some(DirectoryCursor {
                 hash: last.hash,
                 name: Some(last.name.clone()),
             });
-        } else if listing.more {
-            // Everything listed was gone a moment later; names alone are not looked at twice.
-            return Box::pin(self.fetch(cluster, dir, ListDetail::Names)).await;
         }
         self.finished = !listing.more;
         self.buffered = listing.entries.into();

@@ -3,7 +3,6 @@
 use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use fuser::{INodeNo, Notifier};
 use parking_lot::Mutex;
@@ -18,13 +17,11 @@ use crate::names::NameTable;
 use crate::open_files::OpenFiles;
 use crate::ops::MountLocks;
 use crate::publish_barrier::PublishBarrier;
+use crate::walk_ahead::WalkAhead;
 
 /// How the mount behaves.
 #[derive(Clone, Debug)]
 pub struct MountSettings {
-    /// How long the kernel may use attributes and names without asking; zero for linearizable
-    /// reads.
-    pub cache: Duration,
     /// Whether programs see inode numbers of 32 bits, which are not unique.
     pub inode32: bool,
     /// Where changes of large files are kept until they are stored.
@@ -43,6 +40,7 @@ pub struct FileSystem {
     pub(crate) gates: PublishBarrier,
     pub(crate) recalls: RecallListeners,
     pub(crate) recent: LookupCache,
+    pub(crate) walks: WalkAhead,
     kernel: OnceLock<(Notifier, KernelQueue)>,
 }
 
@@ -69,6 +67,7 @@ impl FileSystem {
             gates: PublishBarrier::default(),
             recalls: RecallListeners::default(),
             recent: LookupCache::default(),
+            walks: WalkAhead::default(),
             kernel: OnceLock::new(),
         })
     }

@@ -39,6 +39,7 @@ mod publish_barrier;
 mod reading;
 mod spool;
 mod store;
+mod walk_ahead;
 mod xattrs;
 
 pub use cluster::Cluster;

@@ -1,6 +1,6 @@
 //! What a lookup found, for the questions that follow it.
 //!
-//! With no caching allowed, the kernel asks for the attributes of what it has just looked up again,
+//! Without a lease, the kernel asks for the attributes of what it has just looked up again,
 //! within the same system call: once for a file, twice for a directory in which it creates one. The
 //! answer to the lookup answers that as well: it was given after the call began. Two calls of one
 //! thread within [`AGE_MAX`], a lookup alone and then a stat, cannot be told from that: the second

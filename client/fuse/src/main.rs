@@ -50,13 +50,9 @@ struct Arguments {
     /// neither reads anything old
     #[arg(long, default_value_t = ReadFrom::Leader)]
     read_from: ReadFrom,
-    /// For how many milliseconds the kernel may use names and attributes without asking; 0 sees
-    /// every change at once
-    #[arg(long, default_value_t = 0)]
-    cache_ms: u64,
     /// Show inode numbers of 32 bits, for programs that fail with longer ones. Two files may then
     /// have the same number
-    #[arg(long, conflicts_with = "cache_ms")]
+    #[arg(long)]
     inode32: bool,
     /// Let other users in; the default when root
     #[arg(long)]
@@ -134,7 +130,6 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
         return Ok(());
     };
     let settings = MountSettings {
-        cache: Duration::from_millis(arguments.cache_ms),
         inode32: arguments.inode32,
         spool_dir: Arc::from(arguments.spool_dir.as_path()),
     };

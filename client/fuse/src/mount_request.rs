@@ -45,7 +45,6 @@ operations! {
     Fsync = "fsync",
     Opendir = "opendir",
     Readdir = "readdir",
-    Readdirplus = "readdirplus",
     Releasedir = "releasedir",
     Fsyncdir = "fsyncdir",
     Statfs = "statfs",

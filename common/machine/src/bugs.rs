@@ -105,6 +105,8 @@ pub enum Bug {
     ConflictingLockGranted,
     /// A change does not wait for the leases of other clients.
     LeaseNotAwaited,
+    /// A change of a file does not wait for the leases of its directory.
+    FileLeaseNotAwaited,
     /// A request does not wait for the owner of a draft.
     DraftNotRecalled,
     /// Blocks become garbage although another file shares them.
@@ -139,7 +141,7 @@ pub enum Bug {
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 61] = [
+    pub const ALL: [Self; 62] = [
         Self::ReplyBeforeCommit,
         Self::DedupRecordLost,
         Self::TimeRunsBackwards,
@@ -186,6 +188,7 @@ impl Bug {
         Self::DraftDestroyed,
         Self::ConflictingLockGranted,
         Self::LeaseNotAwaited,
+        Self::FileLeaseNotAwaited,
         Self::DraftNotRecalled,
         Self::SharedBlocksDiscarded,
         Self::SharersNotHealed,

@@ -46,6 +46,41 @@ async fn create(client: &Client, dir: InodeId, text: &str) -> Result<()> {
     linked.await.map(drop).context("link")
 }
 
+async fn read(client: &Client, dir: InodeId, text: &str) -> Result<Vec<u8>> {
+    let dentry = client.lookup(dir, &name(text)?).await?;
+    let reader = client.open(dentry.inode).await?;
+    ensure!(dentry.attributes.map(|seen| seen.size) == Some(reader.size()));
+    Ok(reader.read_at(0, 100).await?.to_vec())
+}
+
+/// Leases cover the attributes and the content of small files. Each round has a directory of its
+/// own, because a directory gets no lease for some seconds after a conflict.
+async fn read_changing_files(one: &Client, other: &Client) -> Result<()> {
+    const FILES: u64 = 10;
+    let mut fewest = u64::MAX;
+    for (round, writer) in [other, one].repeat(4).into_iter().enumerate() {
+        let place = name(&format!("files {round}"))?;
+        let dir = one
+            .make_directory(InodeId::ROOT, &place, ATTRIBUTES)
+            .await?;
+        for number in 0..FILES {
+            create(other, dir, &number.to_string()).await?;
+        }
+        let file = other.lookup(dir, &name("0")?).await?.inode;
+        for _ in 0..2 {
+            let before = one.requests();
+            for number in 0..FILES {
+                ensure!(read(one, dir, &number.to_string()).await? == b"content");
+            }
+            fewest = fewest.min(one.requests() - before);
+        }
+        writer.append(dir, file, b" and more").await?;
+        ensure!(read(one, dir, "0").await? == b"content and more");
+    }
+    ensure!(fewest < FILES, "{fewest} requests for {FILES} small files");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_has_a_lease_sees_every_change_of_others() -> Result<()> {
     let cluster =
@@ -83,6 +118,7 @@ async fn who_has_a_lease_sees_every_change_of_others() -> Result<()> {
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
     }
+    read_changing_files(&one, &other).await?;
     tokio::task::spawn_blocking(move || drop(cluster)).await?;
     Ok(())
 }

@@ -19,15 +19,10 @@ fn mounts_behave_like_their_models() -> Result<()> {
     cluster.operate("policy set /on edit on")?;
     let second = ExtraMount::start(&cluster, &secret, &[])?;
     let beside = format!("--second {}/append", second.point().display());
-    let kinds: [(&[&str], &str, &str); 4] = [
-        (&[], "append", ""),
-        (&[], "on", "--edits"),
-        (&["--cache-ms=1000"], "on", "--edits"),
-        (&[], "append", &beside),
-    ];
-    for (number, (options, dir, model)) in kinds.into_iter().enumerate() {
-        println!("eggsfuse {}, run.py {model} in /{dir}", options.join(" "));
-        let mount = ExtraMount::start(&cluster, &secret, options)?;
+    let kinds = [("append", ""), ("on", "--edits"), ("append", &beside)];
+    for (number, (dir, model)) in kinds.into_iter().enumerate() {
+        println!("run.py {model} in /{dir}");
+        let mount = ExtraMount::start(&cluster, &secret, &[])?;
         let point = mount.point().display();
         let places = format!("--mount {point}/{dir} --observer $PWD/{dir}");
         let range = format!("--first-seed {} --seeds {seeds}", number * seeds);

@@ -3,7 +3,7 @@
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    DirectoryCursor, LeaseRequest, LeasedNames, ShardQuery, ShardReply, ShardRequest,
+    DirectoryCursor, LeaseDetail, LeaseRequest, LeasedNames, ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{BlockState, ExtentBlock, ExtentBody, GroupId, InodeId};
 
@@ -80,7 +80,13 @@ impl Act {
         let (mut known, mut names) = (0, Vec::new());
         for _ in 0..random.between(1, 8) {
             let (asked_us, late) = (sim.now_us(), late_commits());
-            let request = ShardRequest::Lease(LeaseRequest { client, dir, known });
+            let request = ShardRequest::Lease(LeaseRequest {
+                client,
+                dir,
+                known,
+                names_max: u32::MAX,
+                detail: LeaseDetail::Extents,
+            });
             let reply = self.client.send(dir.shard(), request, self.deadline_us);
             let ShardReply::Leased(Some(lease)) = reply.await? else {
                 return Ok(());

@@ -33,7 +33,7 @@ impl World {
         }
     }
 
-    /// A client answers from the names of a lease that still lasts.
+    /// A client answers from the names and files of a lease that still lasts.
     pub(crate) fn watch_leased(&mut self, dir: InodeId, names: &[LeasedName]) {
         self.coverage.hit("a lease was used");
         let known = self.oracle.names.directories.get(&dir);
@@ -41,6 +41,13 @@ impl World {
         let current = entries.map(|((_, name), inode)| (name, *inode));
         if !current.eq(names.iter().map(|leased| (&leased.name, leased.inode))) {
             self.violate(|| format!("{dir} has changed during a lease of {names:?}"));
+        }
+        for told in names.iter().filter_map(|leased| leased.file.as_ref()) {
+            let inode = told.attributes.inode;
+            let current = self.peek(inode.shard(), &ShardQuery::Stat { inode });
+            if current != Ok(ShardReply::Attributes(told.attributes)) {
+                self.violate(|| format!("{told:?} has become {current:?} during a lease"));
+            }
         }
     }
 

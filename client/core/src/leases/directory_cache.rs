@@ -6,14 +6,27 @@
 //! this client it returns nothing.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::shard::{Lease, LeasedNames};
-use eggs_proto::{Attributes, FileTime, InodeId, Name, Time};
+use eggs_proto::shard::{Dentry, Lease, LeaseDetail, LeasedFile, LeasedNames, ListEntry};
+use eggs_proto::{Attributes, Extent, FileTime, InodeId, LEASED_NAMES_MAX, Name, Time};
+
+use super::file_cache::{CachedFile, FileCache, FileOrigin};
 
 /// The client asks for a lease after this many uses of a directory within [`HEAT`].
 const NEEDED_MIN: u32 = 3;
 const HEAT: Duration = Duration::from_secs(1);
+/// The first lease brings the names of a directory only if it has at most so many.
+const FIRST_NAMES_MAX: u32 = 256;
+/// A query costs about as much as so many names in a lease. The client asks for all names again
+/// when its queries have cost as much as that, but not before [`MISSES_MIN`] of them.
+const NAMES_PER_QUERY: u64 = 16;
+const MISSES_MIN: u64 = 8;
+/// The same for files that it opens.
+const OPENS_MIN: u64 = 2;
+/// For how long extents are used. Repair moves blocks without waiting for leases.
+const EXTENTS_FRESH: Duration = Duration::from_secs(10);
 /// The client renews a lease with less remaining time than this.
 const PROLONG: Duration = Duration::from_millis(20);
 /// Pause after the shard refused a lease.
@@ -26,6 +39,7 @@ const NAMES_MAX: usize = if cfg!(test) { 6 } else { 1 << 20 };
 #[derive(Debug, Default)]
 pub(crate) struct DirectoryCache {
     directories: HashMap<InodeId, CachedDirectory>,
+    files: FileCache,
     /// Number of names in all directories.
     names: usize,
     /// Logical clock that orders queries, answers and ends of changes.
@@ -45,6 +59,13 @@ struct CachedDirectory {
     /// True while a request for a lease is in progress.
     asking: bool,
     attributes: Option<Attributes>,
+    /// Number of names, as of the last lease.
+    size: u64,
+    /// Lookups and opens that needed a query since the names arrived.
+    misses: u64,
+    opens: u64,
+    /// When the client may ask for extents again.
+    extents_until: Duration,
     names: HashMap<Name, CachedName>,
     /// True if the cache has all names of the directory.
     complete: bool,
@@ -99,12 +120,34 @@ pub(crate) enum RemovedDirectory {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct QueryStamp(u64);
 
+/// What the client needs of a directory.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum DirectoryUse<'a> {
+    /// The attributes of the directory, or those of a cached file.
+    Attributes,
+    /// What a name stands for.
+    Lookup(&'a Name),
+    /// All names.
+    Listing,
+    /// The extents of a cached file.
+    Open(InodeId),
+}
+
+/// The whole content of a file.
+#[derive(Clone, Debug)]
+pub(crate) struct KnownContent {
+    pub(crate) attributes: Attributes,
+    pub(crate) extents: Arc<[Extent]>,
+}
+
 /// A lease to ask for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WantedLease {
     pub(crate) query_stamp: QueryStamp,
-    /// Id of the lease that reported the cached names; 0 if they are not cached.
+    /// Id of the lease that reported the cached names; 0 if the client wants them again.
     pub(crate) known: u64,
+    pub(crate) names_max: u32,
+    pub(crate) detail: LeaseDetail,
 }
 
 impl CachedDirectory {
@@ -119,6 +162,55 @@ impl CachedDirectory {
     /// Returns true if the answer to this query is still valid, except for changes of this client.
     fn has_answered(&self, now: Duration, query_stamp: QueryStamp) -> bool {
         self.is_leased(now) && self.since < query_stamp.0
+    }
+
+    /// What a name stands for, if the lease has not ended.
+    fn name(&self, name: &Name) -> NameState {
+        match self.names.get(name) {
+            _ if self.changing.contains_key(name) => NameState::Unknown,
+            Some(entry) => entry.stands,
+            None if self.complete => NameState::Free,
+            None => NameState::Unknown,
+        }
+    }
+
+    fn has_listing(&self) -> bool {
+        self.changing.is_empty() && self.count().is_some()
+    }
+
+    /// Counts a use that the cache cannot answer. Returns what to ask for if all names are worth a
+    /// request by now.
+    fn count_miss(
+        &mut self,
+        now: Duration,
+        used: DirectoryUse<'_>,
+        files: &FileCache,
+    ) -> Option<LeaseDetail> {
+        let cached = |inode| {
+            files
+                .get(inode)
+                .filter(|it| it.origin.listing == self.since)
+        };
+        let queries = self.size / NAMES_PER_QUERY;
+        let wanted = match used {
+            DirectoryUse::Attributes => None,
+            DirectoryUse::Listing => (!self.has_listing()).then_some(LeaseDetail::Attributes),
+            DirectoryUse::Lookup(name) => {
+                let is_miss = match self.name(name) {
+                    NameState::Inode(inode, _) => !inode.is_directory() && cached(inode).is_none(),
+                    NameState::Free => false,
+                    NameState::Unknown => self.lease != 0,
+                };
+                self.misses += u64::from(is_miss);
+                (self.misses >= queries.max(MISSES_MIN)).then_some(LeaseDetail::Attributes)
+            }
+            DirectoryUse::Open(file) => {
+                self.opens += u64::from(cached(file).and_then(|it| content(now, it)).is_none());
+                let is_due = self.opens >= queries.max(OPENS_MIN) && now >= self.extents_until;
+                is_due.then_some(LeaseDetail::Extents)
+            }
+        };
+        wanted.filter(|_| self.size <= LEASED_NAMES_MAX.into())
     }
 
     /// Returns the number of names, if the cache has all of them.
@@ -139,7 +231,12 @@ impl DirectoryCache {
     /// Records a use of a directory. Returns the lease to ask for, if any.
     ///
     /// The caller must pass the answer to [`DirectoryCache::answered`].
-    pub(crate) fn need(&mut self, now: Duration, dir: InodeId) -> Option<WantedLease> {
+    pub(crate) fn need(
+        &mut self,
+        now: Duration,
+        dir: InodeId,
+        used: DirectoryUse<'_>,
+    ) -> Option<WantedLease> {
         self.make_room(now, dir);
         let directory = self.directories.entry(dir).or_default();
         let (since, times) = &mut directory.needed;
@@ -147,15 +244,29 @@ impl DirectoryCache {
             (*since, *times) = (now, 0);
         }
         *times += 1;
-        let is_worth_it = *times >= NEEDED_MIN || now < directory.until;
-        let has_time = now + PROLONG < directory.until || now < directory.refused_until;
-        if !is_worth_it || has_time || directory.asking {
+        // A renewal costs no more than the query that it saves.
+        let is_worth_it = *times >= NEEDED_MIN || directory.lease != 0;
+        let is_ending = now + PROLONG >= directory.until;
+        let anew = directory.count_miss(now, used, &self.files);
+        let is_wanted = anew.is_some() || (is_worth_it && is_ending);
+        if !is_wanted || now < directory.refused_until || directory.asking {
             return None;
         }
         directory.asking = true;
-        let known = directory.lease;
-        let query_stamp = self.query_stamp();
-        Some(WantedLease { query_stamp, known })
+        if anew == Some(LeaseDetail::Extents) {
+            directory.extents_until = now + EXTENTS_FRESH;
+        }
+        let (known, names_max) = match anew {
+            Some(_) => (0, LEASED_NAMES_MAX),
+            None => (directory.lease, FIRST_NAMES_MAX),
+        };
+        self.files.begin_request(dir);
+        Some(WantedLease {
+            query_stamp: self.query_stamp(),
+            known,
+            names_max,
+            detail: anew.unwrap_or(LeaseDetail::Attributes),
+        })
     }
 
     /// Returns a stamp for a query whose answer goes into the cache. Call this before sending it.
@@ -172,14 +283,33 @@ impl DirectoryCache {
         lease: Option<Lease>,
     ) {
         self.clock += 1;
+        let listing = self.clock;
+        let files = self.take_lease((asked, now), (dir, query_stamp), lease);
+        let origin = FileOrigin {
+            dir,
+            listing,
+            asked,
+        };
+        self.files.end_request(origin, files);
+    }
+
+    /// Returns the files of the lease whose names this client has not changed meanwhile.
+    fn take_lease(
+        &mut self,
+        (asked, now): (Duration, Duration),
+        (dir, query_stamp): (InodeId, QueryStamp),
+        lease: Option<Lease>,
+    ) -> Vec<LeasedFile> {
+        let mut files = Vec::new();
         let Some(directory) = self.directories.get_mut(&dir) else {
-            return;
+            return files;
         };
         directory.asking = false;
         let Some(lease) = lease else {
             directory.refused_until = now + REFUSED;
-            return;
+            return files;
         };
+        directory.size = lease.attributes.size;
         directory.until = asked + Duration::from_millis(lease.ms.into());
         let told = match lease.names {
             LeasedNames::AsKnown => None,
@@ -189,7 +319,7 @@ impl DirectoryCache {
         let is_anew = told.is_some();
         if let Some((names, complete)) = told {
             (directory.lease, directory.since) = (lease.id, self.clock);
-            directory.complete = complete;
+            (directory.complete, directory.misses, directory.opens) = (complete, 0, 0);
             self.names -= directory.names.len();
             // Changes of this client since the query may be newer or older than the answer.
             directory.names.retain(|_, entry| {
@@ -197,6 +327,10 @@ impl DirectoryCache {
                 entry.ended > query_stamp.0
             });
             for leased in names {
+                let name = &leased.name;
+                if !directory.names.contains_key(name) && !directory.changing.contains_key(name) {
+                    files.extend(leased.file);
+                }
                 directory.names.entry(leased.name).or_insert(CachedName {
                     stands: NameState::Inode(leased.inode, leased.created),
                     ended: 0,
@@ -221,34 +355,97 @@ impl DirectoryCache {
         } else {
             None
         };
+        files
     }
 
     /// Returns what a name stands for.
     pub(crate) fn name(&self, now: Duration, dir: InodeId, name: &Name) -> NameState {
-        let directory = self.directories.get(&dir);
-        let Some(directory) = directory.filter(|dir| dir.is_leased(now)) else {
-            return NameState::Unknown;
+        let leased = self.leased(now, dir);
+        leased.map_or(NameState::Unknown, |directory| directory.name(name))
+    }
+
+    /// Returns all entries of a directory, in the order of listings.
+    pub(crate) fn listing(&self, now: Duration, dir: InodeId) -> Option<Vec<ListEntry>> {
+        let directory = self.leased(now, dir).filter(|it| it.has_listing())?;
+        let entry = |(name, known): (&Name, &CachedName)| match known.stands {
+            NameState::Inode(inode, created) => Some(ListEntry {
+                hash: name.hash_in(dir),
+                name: name.clone(),
+                dentry: Dentry {
+                    inode,
+                    created,
+                    attributes: self.attributes(now, inode),
+                },
+            }),
+            NameState::Free | NameState::Unknown => None,
         };
-        if directory.changing.contains_key(name) {
-            return NameState::Unknown;
+        let mut entries: Vec<_> = directory.names.iter().filter_map(entry).collect();
+        entries.sort_unstable_by(|a, b| (a.hash, &a.name).cmp(&(b.hash, &b.name)));
+        Some(entries)
+    }
+
+    /// Returns the directory whose lease covers an inode, or has covered it.
+    pub(crate) fn lessor(&self, inode: InodeId) -> Option<InodeId> {
+        if inode.is_directory() {
+            return Some(inode);
         }
-        match directory.names.get(name) {
-            Some(entry) => entry.stands,
-            None if directory.complete => NameState::Free,
-            None => NameState::Unknown,
-        }
+        let origin = self.files.get(inode)?.origin;
+        (self.directories.get(&origin.dir)?.since == origin.listing).then_some(origin.dir)
     }
 
     /// Returns for how long no other client changes a directory.
     pub(crate) fn lease_left(&self, now: Duration, dir: InodeId) -> Duration {
-        let until = self.directories.get(&dir).map(|known| known.until);
-        until.unwrap_or_default().saturating_sub(now)
+        self.leased(now, dir)
+            .map_or(Duration::ZERO, |directory| directory.until - now)
     }
 
-    /// Returns the attributes of a directory, including all finished changes of this client.
-    pub(crate) fn attributes(&self, now: Duration, dir: InodeId) -> Option<Attributes> {
-        let directory = self.directories.get(&dir)?;
-        directory.attributes.filter(|_| directory.is_leased(now))
+    /// Returns the attributes of an inode, including all finished changes of this client.
+    pub(crate) fn attributes(&self, now: Duration, inode: InodeId) -> Option<Attributes> {
+        if inode.is_directory() {
+            self.leased(now, inode)?.attributes
+        } else {
+            Some(self.file(now, inode)?.attributes)
+        }
+    }
+
+    /// Returns the current content of a file.
+    pub(crate) fn content(&self, now: Duration, file: InodeId) -> Option<KnownContent> {
+        content(now, self.file(now, file)?)
+    }
+
+    /// Returns the files with blocks that followed a file in the last listing of its directory.
+    /// They may have changed since.
+    pub(crate) fn following(
+        &self,
+        now: Duration,
+        file: InodeId,
+        count: usize,
+    ) -> Vec<KnownContent> {
+        let next = |known: &&CachedFile| self.files.get(known.next?);
+        let chain = std::iter::successors(self.files.get(file), next).skip(1);
+        chain
+            .take(count)
+            .filter_map(|it| content(now, it))
+            .collect()
+    }
+
+    fn leased(&self, now: Duration, dir: InodeId) -> Option<&CachedDirectory> {
+        self.directories.get(&dir).filter(|it| it.is_leased(now))
+    }
+
+    fn file(&self, now: Duration, file: InodeId) -> Option<&CachedFile> {
+        self.leased(now, self.lessor(file)?)?;
+        self.files.get(file)
+    }
+
+    /// Registers a change of this client to a file. [`DirectoryCache::end_file`] must follow.
+    pub(crate) fn begin_file(&mut self, file: InodeId) {
+        self.files.begin_change(file);
+    }
+
+    /// Records the end of a change to a file.
+    pub(crate) fn end_file(&mut self, file: InodeId) {
+        self.files.end_change(file);
     }
 
     /// Caches what the shard answered about a name.
@@ -293,6 +490,9 @@ impl DirectoryCache {
         let directory = self.directories.entry(dir).or_default();
         directory.changes += 1;
         for name in names {
+            if let NameState::Inode(inode, _) = directory.name(name) {
+                self.files.forget(inode);
+            }
             let changing = directory.changing.entry(name.clone()).or_default();
             changing.count += 1;
             changing.overlap |= changing.count > 1;
@@ -414,4 +614,12 @@ impl DirectoryCache {
             }
         }
     }
+}
+
+fn content(now: Duration, file: &CachedFile) -> Option<KnownContent> {
+    let is_fresh = now < file.origin.asked + EXTENTS_FRESH;
+    Some(KnownContent {
+        attributes: file.attributes,
+        extents: file.extents.clone().filter(|_| is_fresh)?,
+    })
 }

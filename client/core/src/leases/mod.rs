@@ -7,19 +7,19 @@
 //! until the leases of this client have ended.
 
 mod directory_cache;
+mod file_cache;
+mod queries;
 #[cfg(test)]
 mod tests;
 
 use std::time::Duration;
 
-use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    AddName, CreateFile, CreateSymlink, Dentry, DiscardVersion, EndDraft, LeaseRequest,
-    MarkDeleted, NewDentry, Publish, PublishTarget, RenameDentry, ShardCall, ShardChange,
-    ShardReply, ShardRequest, Touched, UndeleteFile, UnlinkFile,
+    AddName, CreateFile, CreateSymlink, DiscardVersion, EndDraft, MarkDeleted, NewDentry, Publish,
+    PublishTarget, RenameDentry, ShardChange, ShardReply, Touched, UndeleteFile, UnlinkFile,
 };
-use eggs_proto::{Attributes, InodeId, Name, Time};
+use eggs_proto::{InodeId, Name, Time};
 use parking_lot::Mutex;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
@@ -27,7 +27,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::raw::QUERY_ATTEMPT;
+pub(crate) use directory_cache::KnownContent;
 use directory_cache::{DirectoryCache, NameState, QueryStamp, RemovedDirectory};
 
 /// The cached directories, and the client id of changes.
@@ -94,6 +94,8 @@ pub(crate) struct PendingChange<'a> {
     /// The client id of the change.
     pub(crate) client: u64,
     parts: Vec<DirectoryChange>,
+    /// The file whose attributes it may alter.
+    file: Option<InodeId>,
     gone: RemovedDirectory,
     is_over: bool,
 }
@@ -110,6 +112,9 @@ impl PendingChange<'_> {
             let names = part.names.iter().map(|name| (name.clone(), tell(name)));
             let about = (part.dir, part.begun);
             state.cache.end(about, &names.collect::<Vec<_>>(), at);
+        }
+        if let Some(file) = self.file {
+            state.cache.end_file(file);
         }
         if let RemovedDirectory::One(dir) = self.gone {
             state.cache.forget(dir);
@@ -186,23 +191,18 @@ fn names(change: &ShardChange) -> Vec<Name> {
     }
 }
 
-impl crate::Client {
-    /// Returns for how long no other client can change the names or attributes of a directory. An
-    /// answer that this client gets after the call stays true that long, but for its own changes.
-    pub fn lease_left(&self, dir: InodeId) -> Duration {
-        self.inner.leases.0.lock().cache.lease_left(now(), dir)
-    }
-}
-
 impl Inner {
-    /// Registers a change before it is sent. Returns `None` if it affects no directory.
+    /// Registers a change before it is sent. Returns `None` if no lease covers what it affects.
     pub(crate) fn begin_change(&self, change: &ShardChange) -> Option<PendingChange<'_>> {
-        if let ShardChange::SaveDraft(_) | ShardChange::RenewDraft(_) = change {
-            return None; // no name changes before the draft ends
-        }
-        let names = names(change);
-        let (part, obscure) = match Touched::by(change) {
-            Touched::None => return None,
+        let (names, file) = (names(change), Touched::file(change));
+        let touched = match change {
+            // No name changes before the draft ends.
+            ShardChange::SaveDraft(_) | ShardChange::RenewDraft(_) => Touched::None,
+            _ => Touched::by(change),
+        };
+        let (part, obscure) = match touched {
+            Touched::None if file.is_none() => return None,
+            Touched::None => (None, false),
             Touched::One(dir) => {
                 // These changes affect only attributes of the directory. Other changes without a
                 // name come from servers and collectors.
@@ -224,7 +224,7 @@ impl Inner {
         } else {
             RemovedDirectory::None
         };
-        Some(self.begin(part.into_iter().collect(), gone))
+        Some(self.begin(part.into_iter().collect(), file, gone))
     }
 
     /// Registers a transaction before it is sent.
@@ -244,11 +244,23 @@ impl Inner {
             let state = self.leases.0.lock();
             state.cache.directory_at(now(), entry.dir, &entry.name)
         });
-        self.begin(parts, gone)
+        let file = match operation {
+            CdcOperation::Link { file, .. } => Some(*file),
+            _ => None,
+        };
+        self.begin(parts, file, gone)
     }
 
-    fn begin(&self, parts: Vec<(InodeId, Vec<Name>)>, gone: RemovedDirectory) -> PendingChange<'_> {
+    fn begin(
+        &self,
+        parts: Vec<(InodeId, Vec<Name>)>,
+        file: Option<InodeId>,
+        gone: RemovedDirectory,
+    ) -> PendingChange<'_> {
         let mut state = self.leases.0.lock();
+        if let Some(file) = file {
+            state.cache.begin_file(file);
+        }
         let parts = parts.into_iter().map(|(dir, names)| DirectoryChange {
             begun: state.cache.begin(dir, &names),
             dir,
@@ -259,123 +271,9 @@ impl Inner {
             leases: &self.leases,
             client: state.client,
             parts,
+            file,
             gone,
             is_over: false,
-        }
-    }
-
-    /// Returns the cached dentry of a name, or `Some(None)` if the name is free.
-    ///
-    /// Returns `None` if the client must ask the shard. That includes files, because other clients
-    /// may change their attributes.
-    pub(crate) async fn known_name(
-        &self,
-        dir: InodeId,
-        name: &Name,
-        deadline: Deadline,
-    ) -> Option<Option<Dentry>> {
-        self.need(dir, deadline).await;
-        let stands = self.leases.0.lock().cache.name(now(), dir, name);
-        match stands {
-            NameState::Free => Some(None),
-            NameState::Inode(inode, created) if inode.is_directory() => {
-                let attributes = self.known_attributes(inode, deadline).await?;
-                Some(Some(Dentry {
-                    inode,
-                    created,
-                    attributes: Some(attributes),
-                }))
-            }
-            NameState::Inode(..) | NameState::Unknown => None,
-        }
-    }
-
-    /// Returns the cached attributes of a directory.
-    pub(crate) async fn known_attributes(
-        &self,
-        dir: InodeId,
-        deadline: Deadline,
-    ) -> Option<Attributes> {
-        self.need(dir, deadline).await;
-        self.leases.0.lock().cache.attributes(now(), dir)
-    }
-
-    /// Returns a stamp for a query whose answer goes into the cache. Call this before sending it.
-    pub(crate) fn query_stamp(&self) -> QueryStamp {
-        self.leases.0.lock().cache.query_stamp()
-    }
-
-    /// Caches the dentry that the shard returned for a name.
-    pub(crate) fn learn_name(
-        &self,
-        place: (InodeId, &Name),
-        query_stamp: QueryStamp,
-        found: Option<&Dentry>,
-    ) {
-        let stands = found.map_or(NameState::Free, |dentry| {
-            NameState::Inode(dentry.inode, dentry.created)
-        });
-        let mut state = self.leases.0.lock();
-        state.cache.learn_name(now(), place, query_stamp, stands);
-    }
-
-    /// Caches the attributes that the shard returned for a directory.
-    pub(crate) fn learn_attributes(&self, query_stamp: QueryStamp, attributes: &Attributes) {
-        let mut state = self.leases.0.lock();
-        state
-            .cache
-            .learn_attributes(now(), query_stamp, *attributes);
-    }
-
-    /// Acquires or renews the lease of a directory that the client uses often.
-    async fn need(&self, dir: InodeId, deadline: Deadline) {
-        let asked = now();
-        let (client, wanted) = {
-            let mut state = self.leases.0.lock();
-            let wanted = state.cache.need(asked, dir);
-            (state.client, wanted)
-        };
-        let Some(wanted) = wanted else {
-            return;
-        };
-        let mut asking = LeaseAttempt {
-            leases: &self.leases,
-            client,
-            asked,
-            about: (dir, wanted.query_stamp),
-            lease: None,
-        };
-        let shard = dir.shard();
-        let request = ShardRequest::Lease(LeaseRequest {
-            client,
-            dir,
-            known: wanted.known,
-        });
-        let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
-        // Without a leader there is no lease. Then the caller sends its own query and waits for
-        // that.
-        let deadline = deadline.sooner(QUERY_ATTEMPT);
-        if let Ok(ShardReply::Leased(lease)) = self.cluster.call_group(&call, deadline).await {
-            asking.lease = lease;
-        }
-    }
-}
-
-/// An attempt to get a lease. Dropped without one, it counts as refused.
-struct LeaseAttempt<'a> {
-    leases: &'a DirectoryLeases,
-    client: u64,
-    asked: Duration,
-    about: (InodeId, QueryStamp),
-    lease: Option<eggs_proto::shard::Lease>,
-}
-
-impl Drop for LeaseAttempt<'_> {
-    fn drop(&mut self) {
-        let mut state = self.leases.0.lock();
-        if state.client == self.client {
-            let times = (self.asked, now());
-            state.cache.answered(times, self.about, self.lease.take());
         }
     }
 }

@@ -5,13 +5,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::time::{Duration, Instant};
 
-use eggs_proto::shard::{Lease, LeasedName, LeasedNames, Touched};
+use eggs_proto::shard::{Lease, LeasedFile, LeasedName, LeasedNames, Touched};
 use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, Name, ShardId, Time};
 use eggs_shard::leader::{Fate, Leases, Reign, Turn};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::directory_cache::{DirectoryCache, NameState, QueryStamp};
+use super::directory_cache::{DirectoryCache, DirectoryUse, NameState, QueryStamp};
 
 const DIR: InodeId = InodeId::ROOT;
 const CLIENTS: usize = 3;
@@ -65,6 +65,8 @@ struct Actor {
     known: DirectoryCache,
     /// True while a change is in progress.
     busy: bool,
+    /// The file that it has last found in its cache.
+    last_file: Option<InodeId>,
 }
 
 struct World {
@@ -153,21 +155,7 @@ impl World {
     }
 
     fn attributes(&self) -> Attributes {
-        let time = FileTime::from(self.changed);
-        Attributes {
-            inode: DIR,
-            version: DIR,
-            size: self.truth.len() as u64,
-            physical_bytes: 0,
-            links: 1,
-            mode: 0o755,
-            uid: 0,
-            gid: 0,
-            mtime: time,
-            ctime: time,
-            atime: FileTime(0),
-            created: FileTime(0),
-        }
+        attributes(DIR, self.truth.len() as u64, self.changed)
     }
 
     fn stands(&self, name: &Name) -> NameState {
@@ -305,6 +293,7 @@ impl World {
             name: name.clone(),
             inode: *inode,
             created: *created,
+            file: Some(leased_file(*inode)),
         };
         let names = if id == known {
             LeasedNames::AsKnown
@@ -364,12 +353,20 @@ impl World {
             self.told += 1;
             assert_eq!(stands, truth, "client {who} about {name} at {now:?}");
         }
+        if let Some(file) = self.actors[who].last_file {
+            let is_there = self.truth.values().any(|(inode, _)| *inode == file);
+            let known = self.actors[who].known.attributes(now, file);
+            assert!(is_there || known.is_none(), "client {who} about {file}");
+        }
+        if let NameState::Inode(file, _) = stands {
+            self.actors[who].last_file = Some(file);
+        }
         if let Some(told) = asked {
             assert_eq!(told, self.attributes(), "client {who} at {now:?}");
         }
         let actor = &mut self.actors[who];
         let client = actor.client;
-        if let Some(wanted) = actor.known.need(now, DIR) {
+        if let Some(wanted) = actor.known.need(now, DIR, DirectoryUse::Lookup(&name)) {
             let about = (wanted.query_stamp, now);
             self.send(Event::LeaseAsked(who, client, about, wanted.known));
         }
@@ -409,6 +406,30 @@ impl World {
     }
 }
 
+fn attributes(inode: InodeId, size: u64, changed: Time) -> Attributes {
+    Attributes {
+        inode,
+        version: inode,
+        size,
+        physical_bytes: if inode == DIR { 0 } else { size },
+        links: 1,
+        mode: 0o755,
+        uid: 0,
+        gid: 0,
+        mtime: changed.into(),
+        ctime: changed.into(),
+        atime: FileTime(0),
+        created: FileTime(0),
+    }
+}
+
+fn leased_file(inode: InodeId) -> LeasedFile {
+    LeasedFile {
+        attributes: attributes(inode, 1, Time(1)),
+        extents: Some(Vec::new()),
+    }
+}
+
 #[test]
 fn what_is_told_without_asking_is_true() {
     let mut told = 0;
@@ -429,12 +450,13 @@ fn a_change_that_is_answered_after_a_lease_tells_nothing() {
     let name = Name::new(b"n").unwrap();
     let file = |counter| InodeId::new(InodeKind::File, ShardId(0), counter);
     let begun = known.begin(DIR, std::slice::from_ref(&name));
-    let wanted = std::iter::repeat_with(|| known.need(now, DIR));
+    let wanted = std::iter::repeat_with(|| known.need(now, DIR, DirectoryUse::Attributes));
     let wanted = wanted.take(10).flatten().next().unwrap();
     let leased = LeasedName {
         name: name.clone(),
         inode: file(2),
         created: Time(2),
+        file: Some(leased_file(file(2))),
     };
     let lease = Lease {
         id: 1,
@@ -448,8 +470,43 @@ fn a_change_that_is_answered_after_a_lease_tells_nothing() {
     known.end((DIR, begun), &[(name.clone(), mine)], Some(Time(1)));
     assert_eq!(known.name(now, DIR, &name), NameState::Unknown);
     assert_eq!(known.attributes(now, DIR), None);
+    assert_eq!(known.attributes(now, file(2)), None);
     let query_stamp = known.query_stamp();
     let other = NameState::Inode(file(2), Time(2));
     known.learn_name(now, (DIR, &name), query_stamp, other);
     assert_eq!(known.name(now, DIR, &name), other);
+}
+
+/// The reply may have been made before such a change.
+#[test]
+fn a_lease_tells_nothing_about_files_that_the_client_changes_meanwhile() {
+    let (mut known, now) = (DirectoryCache::default(), Duration::from_secs(1));
+    let files = [1, 2, 3, 4].map(|counter| InodeId::new(InodeKind::File, ShardId(0), counter));
+    let [changed, changing, first, second] = files;
+    let wanted = known.need(now, DIR, DirectoryUse::Listing).unwrap();
+    known.begin_file(changed);
+    known.end_file(changed);
+    known.begin_file(changing);
+    let leased = |inode: InodeId| LeasedName {
+        name: Name::new(inode.to_string()).unwrap(),
+        inode,
+        created: Time(1),
+        file: Some(leased_file(inode)),
+    };
+    let lease = Lease {
+        id: 1,
+        ms: 100,
+        attributes: attributes(DIR, 4, Time(1)),
+        names: LeasedNames::All(files.map(leased).to_vec()),
+    };
+    known.answered((now, now), (DIR, wanted.query_stamp), Some(lease));
+    let cached = |known: &DirectoryCache, now| files.map(|it| known.content(now, it).is_some());
+    assert_eq!(cached(&known, now), [false, false, true, true]);
+    assert_eq!(known.listing(now, DIR).map(|all| all.len()), Some(4));
+    assert_eq!(known.following(now, first, 4)[0].attributes.inode, second);
+    assert_eq!(cached(&known, now + Duration::from_millis(100)), [false; 4]);
+    known.begin_file(first);
+    known.begin(DIR, &[leased(second).name]);
+    assert_eq!(cached(&known, now), [false; 4]);
+    assert_eq!(known.listing(now, DIR), None);
 }

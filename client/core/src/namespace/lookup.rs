@@ -31,21 +31,12 @@ impl Inner {
         name: &Name,
         deadline: Deadline,
     ) -> Result<Dentry, ClientError> {
-        match self.known_name(dir, name, deadline).await {
-            Some(Some(dentry)) => return Ok(dentry),
-            Some(None) => return Err(Refusal::NotFound.into()),
-            None => {}
-        }
+        let mut known = self.known_name(dir, name, deadline).await;
         for _ in 0..RACES_MAX {
-            let (place, query_stamp) = ((dir, name), self.query_stamp());
-            let name = name.clone();
-            let query = ShardQuery::Lookup { dir, name };
-            let answer: Result<Dentry, _> = self.query(dir.shard(), query, deadline).await;
-            if let Err(ClientError::Refused(Refusal::NotFound)) = answer {
-                self.learn_name(place, query_stamp, None);
-            }
-            let mut dentry = answer?;
-            self.learn_name(place, query_stamp, Some(&dentry));
+            let mut dentry = match known.take() {
+                Some(dentry) => dentry.ok_or(Refusal::NotFound)?,
+                None => self.query_name(dir, name, deadline).await?,
+            };
             if dentry.attributes.is_some() {
                 return Ok(dentry);
             }
@@ -59,6 +50,26 @@ impl Inner {
             }
         }
         Err(Refusal::NotFound.into())
+    }
+
+    async fn query_name(
+        &self,
+        dir: InodeId,
+        name: &Name,
+        deadline: Deadline,
+    ) -> Result<Dentry, ClientError> {
+        let (place, query_stamp) = ((dir, name), self.query_stamp());
+        let name = name.clone();
+        let query = ShardQuery::Lookup { dir, name };
+        let answer: Result<Dentry, _> = self.query(dir.shard(), query, deadline).await;
+        match &answer {
+            Ok(dentry) => self.learn_name(place, query_stamp, Some(dentry)),
+            Err(ClientError::Refused(Refusal::NotFound)) => {
+                self.learn_name(place, query_stamp, None)
+            }
+            Err(_) => {}
+        }
+        answer
     }
 
     /// Resolves several names in one request, as far as the directory's shard can.
@@ -91,10 +102,8 @@ impl Inner {
         inode: InodeId,
         deadline: Deadline,
     ) -> Result<Attributes, ClientError> {
-        if inode.is_directory() {
-            if let Some(attributes) = self.known_attributes(inode, deadline).await {
-                return Ok(attributes);
-            }
+        if let Some(attributes) = self.known_attributes(inode, deadline).await {
+            return Ok(attributes);
         }
         let query_stamp = self.query_stamp();
         let query = ShardQuery::Stat { inode };

@@ -15,11 +15,12 @@ impl Client {
         let deadline = self.deadline();
         let (mut at, mut left) = (dir, names);
         while let Some((name, below)) = left.split_first() {
-            let known = self.inner.known_name(at, name, deadline).await;
-            let passed = match known {
+            if below.is_empty() {
+                return self.inner.lookup(at, name, deadline).await;
+            }
+            let passed = match self.inner.known_name(at, name, deadline).await {
                 Some(Some(dentry)) => vec![dentry],
                 Some(None) => return Err(Refusal::NotFound.into()),
-                None if below.is_empty() => vec![self.inner.lookup(at, name, deadline).await?],
                 None => {
                     let names = left.iter().take(WALK_NAMES_MAX).cloned().collect();
                     self.inner.walk(at, names, deadline).await?

@@ -1,5 +1,9 @@
 //! Readahead window: 0 until access is sequential, then twice the bytes read so far, up to a limit.
 //!
+//! What was read ahead is wasted when the reader jumps. So a reader that has left a window behind
+//! gets a much smaller share of its run from then on: a program that loads the tensors of a mapped
+//! file in any order would otherwise fetch each byte three times.
+//!
 //! The size of requests grows with the window. So one request to each block service returns its
 //! cells of several stripes.
 //!
@@ -11,6 +15,10 @@ use std::ops::Range;
 const WINDOW_MAX: u64 = 32 << 20;
 /// First window, in bytes.
 const WINDOW_MIN: u64 = 512 << 10;
+/// Concurrent reads arrive so far behind the last one, in bytes.
+pub(super) const BEHIND: u64 = 1 << 20;
+/// After a jump, the window is the run divided by this.
+const RUN_PER_WINDOW: u64 = 8;
 /// Requests start and end at multiples of this, or at the end of an extent, in bytes.
 pub(super) const GRAIN: u64 = 1 << 20;
 /// Sizes of requests, in bytes. Few different sizes make buffers reusable. They divide an extent of
@@ -25,6 +33,8 @@ pub(super) struct Readahead {
     run: u64,
     /// How far to read ahead, in bytes.
     window: u64,
+    /// Whether the reader has left an open window.
+    has_jumped: bool,
 }
 
 impl Readahead {
@@ -35,14 +45,17 @@ impl Readahead {
     pub(super) fn note(&mut self, offset: u64, end: u64, size: u64) -> Option<Range<u64>> {
         let len = end - offset;
         let slack = self.window.max(len);
-        let near = offset.abs_diff(self.next) <= slack;
-        if !near {
+        let behind = slack.min(BEHIND.max(len) * 4);
+        if offset > self.next + slack || offset + behind < self.next {
+            self.has_jumped |= self.window > 0 && self.next < size;
             (self.next, self.run, self.window) = (end, len, 0);
             return None;
         }
         if end > self.next {
             self.run += end - self.next;
-            if self.window > 0 || self.next > 0 {
+            if self.has_jumped {
+                self.window = (self.run / RUN_PER_WINDOW).clamp(GRAIN, WINDOW_MAX);
+            } else if self.window > 0 || self.next > 0 {
                 self.window = (self.run * 2).clamp(WINDOW_MIN, WINDOW_MAX);
             }
             self.next = end;
@@ -109,8 +122,24 @@ mod tests {
         assert_eq!(ahead.note(SIZE / 4, SIZE / 4 + 4096, SIZE), None);
         // Readahead starts anew from there.
         let range = ahead.note(SIZE / 4 + 4096, SIZE / 4 + 8192, SIZE).unwrap();
-        assert_eq!(range.end, SIZE / 4 + 8192 + WINDOW_MIN);
+        assert_eq!(range.end, SIZE / 4 + 8192 + GRAIN);
         assert_eq!(ahead.piece(), GRAIN);
+    }
+
+    #[test]
+    fn parts_in_any_order_are_fetched_little_more_than_once() {
+        const PART: u64 = 8 << 20;
+        let (mut ahead, mut wasted) = (Readahead::default(), 0);
+        for part in (0..64).map(|number| number * 27 % 64) {
+            let mut far = 0;
+            for offset in (part * PART..(part + 1) * PART).step_by(LEN as usize) {
+                far = ahead
+                    .note(offset, offset + LEN, SIZE)
+                    .map_or(0, |it| it.end);
+            }
+            wasted += far - (part + 1) * PART;
+        }
+        assert!(wasted < 64 * PART / 5, "{wasted}");
     }
 
     #[test]

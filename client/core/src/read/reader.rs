@@ -20,6 +20,7 @@ use super::layout::FileLayout;
 use super::segments::{ReadaheadContext, ReadaheadSegments};
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::leases::KnownContent;
 use crate::namespace::ExtentSource;
 use crate::reports::ExtentPosition;
 
@@ -122,6 +123,11 @@ impl Client {
                 return Err(Refusal::Invalid(eggs_proto::InvalidArgument::Kind).into());
             }
         }
+        if (cookie, version) == (None, None)
+            && let Some(known) = self.inner.known_content(file, self.deadline()).await
+        {
+            return Ok(self.reader_of(&known));
+        }
         let source = ExtentSource {
             file,
             cookie,
@@ -131,6 +137,19 @@ impl Client {
         let reader = self.reader(file, cookie, page.content);
         reader.source.layout.remember(page.extents);
         Ok(reader)
+    }
+
+    /// Returns readers of the next files with blocks in the listing of a file's directory, at most
+    /// `count`. Sends no request: it returns only what a lease has told, which may be outdated.
+    pub fn following_files(&self, file: InodeId, count: usize) -> Vec<Arc<FileReader>> {
+        let following = self.inner.following_contents(file, count);
+        following.iter().map(|it| self.reader_of(it)).collect()
+    }
+
+    fn reader_of(&self, known: &KnownContent) -> Arc<FileReader> {
+        let reader = self.reader(known.attributes.inode, None, known.attributes.content());
+        reader.source.layout.remember(known.extents.to_vec());
+        reader
     }
 }
 

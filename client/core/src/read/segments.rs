@@ -18,13 +18,11 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::layout::FileLayout;
-use super::readahead::{GRAIN, Readahead};
+use super::readahead::{BEHIND, GRAIN, Readahead};
 use crate::error::ClientError;
 
 /// Unit of the readahead budget, in bytes.
 pub(crate) const SHARE_BYTES: u64 = 1 << 20;
-/// Bytes to keep behind the reader, because concurrent reads arrive in any order.
-const BEHIND: u64 = 1 << 20;
 
 type ReadResult = Result<Bytes, ClientError>;
 type SharedRead = Shared<BoxFuture<'static, ReadResult>>;

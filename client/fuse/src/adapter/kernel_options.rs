@@ -2,8 +2,6 @@
 
 use fuser::{InitFlags, KernelConfig};
 
-use crate::file_system::MountSettings;
-
 /// Largest write request, in bytes; the kernel's own limit.
 pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// Requests that the kernel sends without waiting: readahead and RELEASE. If RELEASE had to queue
@@ -13,8 +11,8 @@ const BACKGROUND_MAX: u16 = 4096;
 const CONGESTION: u16 = 64;
 
 /// Asks the kernel for all capabilities that the mount uses.
-pub(super) fn negotiate(settings: &MountSettings, config: &mut KernelConfig) {
-    let mut wanted = vec![
+pub(super) fn negotiate(config: &mut KernelConfig) {
+    let wanted = [
         InitFlags::FUSE_ATOMIC_O_TRUNC,
         InitFlags::FUSE_PARALLEL_DIROPS,
         InitFlags::FUSE_CACHE_SYMLINKS,
@@ -24,13 +22,6 @@ pub(super) fn negotiate(settings: &MountSettings, config: &mut KernelConfig) {
         // Linux 6.6; without it, a shared mapping of a file being written fails with ENODEV.
         InitFlags::FUSE_DIRECT_IO_ALLOW_MMAP,
     ];
-    if !settings.cache.is_zero() && !settings.inode32 {
-        // Without caching the kernel would ask for the attributes again anyway.
-        wanted.extend([
-            InitFlags::FUSE_DO_READDIRPLUS,
-            InitFlags::FUSE_READDIRPLUS_AUTO,
-        ]);
-    }
     for flag in wanted {
         if let Err(missing) = config.add_capabilities(flag) {
             tracing::warn!(?missing, "this kernel's FUSE lacks a capability");

@@ -1,7 +1,6 @@
 //! Names to attributes, and to the node that has the current content.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, InodeId, InodeKind};
@@ -11,9 +10,6 @@ use crate::attr::{inode, node};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::{FileNode, FileState};
-
-/// The kernel rounds a time-out up to its next tick, and needs a moment to take an answer.
-const LEASE_MARGIN: Duration = Duration::from_millis(12);
 
 /// Attributes, and the node that they belong to.
 #[derive(Clone, Copy, Debug)]
@@ -45,26 +41,7 @@ impl SeenAttributes {
     }
 }
 
-/// For how long no other client changes a directory. It is taken before the cluster is asked.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LeaseEnd(Instant);
-
-impl LeaseEnd {
-    /// How long the kernel may use the answer. A paused mount leaves nothing stale, because the
-    /// time-out ends by itself.
-    pub(crate) fn left(self) -> Duration {
-        self.0
-            .saturating_duration_since(Instant::now() + LEASE_MARGIN)
-    }
-}
-
 impl FileSystem {
-    /// The end of the lease of a directory; now if there is none, or if it is no directory.
-    pub(crate) fn lease_of(&self, dir: InodeId) -> LeaseEnd {
-        let now = Instant::now();
-        LeaseEnd(now + self.cluster.client.lease_left(self.cluster.inside(dir)))
-    }
-
     /// The inode of a name. A new file of this mount comes before what other clients see.
     pub(crate) async fn lookup(
         self: &Arc<Self>,
@@ -90,7 +67,7 @@ impl FileSystem {
         };
         self.groups.note(&seen.attributes);
         self.names.lock().looked_up(place, &seen);
-        if self.settings.cache.is_zero() && !seen.is_volatile {
+        if !seen.is_volatile {
             self.recent.put(who.pid, seen.attributes);
         }
         Ok(seen)

@@ -12,6 +12,6 @@ mod xattrs;
 
 pub(crate) use attributes::SetattrRequest;
 pub(crate) use locks::{MountLocks, lock_request};
-pub(crate) use lookup::{LeaseEnd, SeenAttributes};
+pub(crate) use lookup::SeenAttributes;
 pub(crate) use open::{OpenedAs, OpenedFile};
 pub(crate) use write::{CopyRequest, WriteRequest};

@@ -59,9 +59,12 @@ impl FileSystem {
         let open = self.handles.file(handle)?;
         let (node, stored) = (&open.node, open.node.view.lock().stored.clone());
         // The kernel asks for the size before it reads at the end, unless it bypasses its cache.
-        let end = offset.saturating_add(len.into());
+        let (client, end) = (&self.cluster.client, offset.saturating_add(len.into()));
         let bytes = match stored.filter(|stored| !open.writes || end <= stored.size()) {
-            Some(stored) => open.reader.read(&stored, offset, len).await?,
+            Some(stored) => match self.walks.read(client, &stored, offset..end).await {
+                Some(fetched) => fetched,
+                None => open.reader.read(&stored, offset, len).await?,
+            },
             None => {
                 let mut file = node.lock().await?;
                 if file.core.has_unsaved_appends() && end > file.core.base_size() {
@@ -115,7 +118,7 @@ impl FileSystem {
         let range = offset..offset.saturating_add(write.data.len() as u64);
         self.check_write(&file, (write.owner.map(|_| write.handle), position), &range)
             .await?;
-        self.drop_privileges(who, &mut file).await?;
+        self.drop_privileges(who, node, &mut file).await?;
         self.keep_bytes(&mut file, position, write.data).await?;
         let owner = write.owner.unwrap_or(TableOwner::UNKNOWN);
         file.core.wrote(owner, position, range.end - offset);
@@ -181,7 +184,12 @@ impl FileSystem {
     }
 
     /// The kernel leaves this to the file system when it writes without its page cache.
-    async fn drop_privileges(&self, who: Caller, file: &mut FileState) -> FsResult<()> {
+    async fn drop_privileges(
+        &self,
+        who: Caller,
+        node: &FileNode,
+        file: &mut FileState,
+    ) -> FsResult<()> {
         let mode = file.attributes.mode;
         let bits = SET_UID
             | if mode & GROUP_EXECUTE == 0 {
@@ -196,7 +204,9 @@ impl FileSystem {
             mode: Some(mode & !bits),
             ..AttributeChange::default()
         };
-        self.change_open_file(file, change).await
+        self.change_open_file(file, change).await?;
+        self.drop_attributes(node.id);
+        Ok(())
     }
 
     /// Stores appended bytes in a moment, between two system calls. After a failure, the next write

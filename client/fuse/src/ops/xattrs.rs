@@ -74,7 +74,9 @@ impl FileSystem {
             attributes,
             ..SetattrRequest::default()
         };
-        self.setattr(who, id, change).await.map(drop)
+        self.setattr(who, id, change).await?;
+        self.drop_attributes(id); // the kernel does not expect another mode after `setxattr`
+        Ok(())
     }
 
     /// Removes an extended attribute.

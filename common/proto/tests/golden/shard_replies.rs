@@ -192,7 +192,7 @@ fn parts_of_shard_messages() {
                 id: ID,
                 change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }),
             },
-            ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9 }),
+            ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9, names_max: 10, detail: shard::LeaseDetail::Extents }),
             ShardRequest::AwaitRecall(RecallRequest { owner: 8, answered: Some(RecallId(7)) }),
             ShardRequest::QueryPlaced {
                 place: FilePlace::Name(EntryName { dir: DIR, name: name() }),
@@ -209,7 +209,7 @@ fn parts_of_shard_messages() {
             Change 010607158184808080808004
             QueryAny 020c
             ChangeFor 03080607158184808080808004
-            Lease 0408818480808080800409
+            Lease 04088184808080808004090a01
             AwaitRecall 05080107
             QueryPlaced 06008184808080808004016e0c
             ChangePlaced 0701040607158184808080808004

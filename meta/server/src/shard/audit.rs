@@ -37,7 +37,7 @@ impl ShardService {
         };
         let Some(change) = change else {
             let reply = answer.await?;
-            self.log_read(node, peer, &request, &reply).await?;
+            self.log_read(node, peer, &request).await?;
             return Ok(reply);
         };
         let group = node

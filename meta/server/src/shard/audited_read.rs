@@ -5,9 +5,7 @@
 
 use eggs_cluster::access::AuditLog;
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::{
-    InodeHolder, LeasedNames, ShardChange, ShardQuery as Q, ShardReply, ShardRequest,
-};
+use eggs_proto::shard::{InodeHolder, ShardChange, ShardQuery as Q, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, InodeId};
 use eggs_raft::Node;
 use eggs_rpc::Peer;
@@ -23,10 +21,9 @@ impl ShardService {
         node: &Node,
         peer: &Peer,
         request: &ShardRequest,
-        reply: &ShardReply,
     ) -> CallResult<()> {
-        let read = subject_of(request, reply)
-            .filter(|_| peer.is_client && self.access.is_auditing_reads());
+        let read =
+            subject_of(request).filter(|_| peer.is_client && self.access.is_auditing_reads());
         let Some((verb, inode)) = read else {
             return Ok(());
         };
@@ -60,17 +57,11 @@ impl ShardService {
 }
 
 /// The verb and the inode of a request that returned content or names.
-fn subject_of(request: &ShardRequest, reply: &ShardReply) -> Option<(&'static str, InodeId)> {
+fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
     let query = match request {
         ShardRequest::Query(query)
         | ShardRequest::QueryAny(query)
         | ShardRequest::QueryPlaced { query, .. } => query,
-        ShardRequest::Lease(wanted) => {
-            let ShardReply::Leased(Some(lease)) = reply else {
-                return None;
-            };
-            return matches!(lease.names, LeasedNames::All(_)).then_some(("list", wanted.dir));
-        }
         ShardRequest::Change { change, .. } | ShardRequest::ChangePlaced { change, .. } => {
             // A copy that shares blocks gives the content away without a read.
             let ShardChange::ShareExtents(copy) = change else {
@@ -78,7 +69,10 @@ fn subject_of(request: &ShardRequest, reply: &ShardReply) -> Option<(&'static st
             };
             return Some(("read", copy.from));
         }
-        ShardRequest::ChangeFor { .. } | ShardRequest::AwaitRecall(_) => return None,
+        // No client gets a lease of an audited directory.
+        ShardRequest::Lease(_) | ShardRequest::ChangeFor { .. } | ShardRequest::AwaitRecall(_) => {
+            return None;
+        }
     };
     match query {
         Q::Extents { file, .. } => Some(("read", *file)),

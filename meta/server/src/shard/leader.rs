@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use eggs_host::not_read;
+use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{LeaseRequest, RecallRequest, ShardChange, ShardReply};
 use eggs_proto::{CallError, CallResult, RequestId, ShardId};
 use eggs_raft::Group;
@@ -171,6 +172,12 @@ impl ShardService {
         caller: RequestContext,
         wanted: &LeaseRequest,
     ) -> CallResult<ShardReply> {
+        // The holder would list the directory and open its files without a line in the log.
+        if self.access.is_auditing_reads()
+            && Box::pin(self.access.is_audited(wanted.dir, AuditScope::Reads)).await
+        {
+            return Ok(ShardReply::Leased(None));
+        }
         let reign = group
             .leader_lease(caller.deadline, LEASE_MAX)
             .await
@@ -182,15 +189,9 @@ impl ShardService {
             epoch: reign.epoch,
             until: reign.until,
         };
-        let granted = {
-            let rules = &mut self.leaders.of(shard).rules;
-            group.read_local(|store| rules.grant(Instant::now(), store, reign, wanted))
-        };
-        let Some(lease) = granted.map_err(|fault| self.fault.report(&fault))? else {
-            return Ok(ShardReply::Leased(None));
-        };
+        let rules = &mut self.leaders.of(shard).rules;
         group
-            .read_local(|store| lease.reply(Instant::now(), store))
+            .read_local(|store| rules.grant(Instant::now(), store, reign, wanted))
             .map_err(|fault| self.fault.report(&fault))?
             .map_err(CallError::Refused)
     }

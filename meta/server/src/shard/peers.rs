@@ -34,6 +34,7 @@ impl ShardPeers {
         let group = GroupId::of_shard(shard);
         if let Some(group) = self.node.group(group).filter(eggs_raft::Group::is_leader) {
             let caller = RequestContext {
+                is_restricted: false,
                 origin: PeerRole::Server,
                 is_client: false,
                 deadline: Instant::now() + ATTEMPT,

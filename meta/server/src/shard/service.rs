@@ -6,7 +6,7 @@ use std::time::Instant;
 use eggs_cluster::access::{AccessWatch, AuditLog};
 use eggs_cluster::{ClusterClient, QuotaWatch, RetentionWatch};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{LeaseDetail, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
@@ -52,6 +52,8 @@ pub(super) struct RequestContext {
     pub origin: PeerRole,
     /// Whether the request counts towards the latency that the dashboard shows.
     pub is_client: bool,
+    /// Whether the sender has an identity, which limits its rights.
+    pub is_restricted: bool,
     pub deadline: Instant,
 }
 
@@ -62,6 +64,7 @@ impl MessageService for ShardService {
         let caller = RequestContext {
             origin: peer.role,
             is_client: peer.is_client,
+            is_restricted: peer.identity.is_some(),
             deadline: request.deadline.into_std(),
         };
         let answer = match peer.identity.as_deref() {
@@ -126,7 +129,10 @@ impl ShardService {
                 };
                 (answer, MetadataOperation::Change)
             }
-            ShardRequest::Lease(wanted) => {
+            ShardRequest::Lease(mut wanted) => {
+                if caller.is_restricted {
+                    wanted.detail = LeaseDetail::Attributes;
+                }
                 let answer = self.lease(&group, shard, caller, &wanted).await;
                 (answer, MetadataOperation::Query)
             }

@@ -4,9 +4,9 @@ use std::time::Instant;
 
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    CreateTransient, DraftFate, DraftTerms, EndDraft, LastContent, LeaseRequest, NewContent,
-    NewTransient, RecallId, RecallRequest, SaveDraft, ShardCall, ShardQuery, ShardReply,
-    ShardRequest,
+    CreateTransient, DraftFate, DraftTerms, EndDraft, LastContent, LeaseDetail, LeaseRequest,
+    NewContent, NewTransient, RecallId, RecallRequest, SaveDraft, ShardCall, ShardQuery,
+    ShardReply, ShardRequest,
 };
 use eggs_proto::{CallError, InodeId, MessageKind, NewAttributes, Refusal, encode};
 
@@ -116,8 +116,13 @@ async fn followers_send_a_query_that_meets_a_draft_to_the_leader() {
         }
         assert!(began.elapsed() < BOUND, "{answered} replicas answered");
     }
-    let (client, known) = (CLIENT + 1, 0);
-    let lease = ShardRequest::Lease(LeaseRequest { client, dir, known });
+    let lease = ShardRequest::Lease(LeaseRequest {
+        client: CLIENT + 1,
+        dir,
+        known: 0,
+        names_max: 10,
+        detail: LeaseDetail::Attributes,
+    });
     assert_eq!(c.shard(shard, lease).await, Ok(ShardReply::Leased(None)));
     c.stop_all().await;
 }

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use eggs_proto::cdc::{CdcOperation, CdcRequest};
 use eggs_proto::shard::{
     ClearPolicy, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
-    DirectoryInfo, FilePlace, LeaseRequest, LockKind, LockRange, LockSpace, NewDentry,
+    DirectoryInfo, FilePlace, LeaseDetail, LeaseRequest, LockKind, LockRange, LockSpace, NewDentry,
     RenameDentry, Replace, ReserveFiles, SetAttributes, SetLocks, SetXattr, ShardChange,
     ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile,
 };
@@ -260,6 +260,8 @@ async fn only_the_roots_of_an_identity_are_accessible() {
         client: 1,
         dir: secret.1,
         known: 0,
+        names_max: 10,
+        detail: LeaseDetail::Attributes,
     };
     let leased = c.shard(secret.1.shard(), ShardRequest::Lease(lease)).await;
     is_denied(leased, "a lease");

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, CdcReply};
 use eggs_proto::shard::{
-    CommitContent, ContentChange, DraftAccess, DraftFate, EndDraft, KeepOld, LeaseRequest,
-    LockKind, LockSpace, RenameDentry, RenewDraft, Replace, SetAttributes, SetXattr, ShardChange,
-    ShardQuery as Q, ShardReply, ShardRequest, UnlinkFile,
+    CommitContent, ContentChange, DraftAccess, DraftFate, EndDraft, KeepOld, LeaseDetail,
+    LeaseRequest, LockKind, LockSpace, RenameDentry, RenewDraft, Replace, SetAttributes, SetXattr,
+    ShardChange, ShardQuery as Q, ShardReply, ShardRequest, UnlinkFile,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, ClientIdentity, InodeId, NewAttributes, Refusal, XattrMode,
@@ -171,6 +171,8 @@ async fn a_closed_directory_hides_all_below_it() {
         client: 1,
         dir: home,
         known: 0,
+        names_max: 10,
+        detail: LeaseDetail::Attributes,
     });
     let leased = c.shard(home.shard(), lease).await;
     assert_eq!(leased, Ok(ShardReply::Leased(None)), "a lease has names");

@@ -5,19 +5,23 @@ mod relink;
 mod versions;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use eggs_machine::{ApplyContext, Fault, MemoryStore, StateMachine};
 use eggs_proto::audit::AuditCursor;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    DirectoryCursor, Lease, LeasedName, LeasedNames, NameScope, NewTransient, ShardChange as C,
-    ShardQuery as Q, ShardReply, SortedListing, StartedFile, Touched,
+    DirectoryCursor, Lease, LeaseDetail, LeaseRequest, LeasedName, LeasedNames, NameScope,
+    NewTransient, ShardChange as C, ShardQuery as Q, ShardReply, SortedListing, StartedFile,
+    Touched,
 };
 use eggs_proto::{
     BlockId, BlockServiceId, Cookie, InodeId, NameHash, ShardId, Time, decode, encode,
 };
 use proptest::prelude::{ProptestConfig, any, prop, proptest};
 
+use crate::leader::{grant, with_directory_of};
+use crate::state::StateReader;
 use crate::testing::Bench;
 use crate::{ShardCommand, ShardMachine};
 use generator::ChangeGenerator;
@@ -110,43 +114,28 @@ fn ask_everything(bench: &Bench, generator: &mut ChangeGenerator) {
     }
 }
 
-/// The entries of all directories, as clients see them.
-fn directories(bench: &Bench) -> BTreeMap<InodeId, ShardReply> {
-    let ask = |query: Q| bench.query_as(PeerRole::Server, &query);
+/// What a lease of each directory tells.
+fn directories(bench: &Bench) -> BTreeMap<InodeId, Lease> {
     let visit = Q::VisitDirectories {
         after: None,
         limit: 4096,
     };
-    let Ok(ShardReply::Inodes { inodes, .. }) = ask(visit) else {
+    let Ok(ShardReply::Inodes { inodes, .. }) = bench.query_as(PeerRole::Server, &visit) else {
         unreachable!("directories can always be visited");
     };
+    let read = StateReader::new(ShardId(0), &bench.store);
     let seen = inodes.into_iter().filter_map(|dir| {
-        let attributes = match ask(Q::Stat { inode: dir }) {
-            Ok(ShardReply::Attributes(attributes)) => attributes,
-            _ => return None,
-        };
-        let list = Q::List {
+        let wanted = LeaseRequest {
+            client: 1,
             dir,
-            after: None,
-            limit: 4096,
+            known: 0,
+            names_max: u32::MAX,
+            detail: LeaseDetail::Attributes,
         };
-        let names = match ask(list) {
-            Ok(ShardReply::Listing { entries, .. }) => entries,
-            _ => Vec::new(),
-        };
-        let names = names.into_iter().map(|entry| LeasedName {
-            name: entry.name,
-            inode: entry.dentry.inode,
-            // A commit that leaves an old version changes this time without ending leases.
-            created: Time(0),
-        });
-        let lease = Lease {
-            id: 1,
-            ms: 0,
-            attributes,
-            names: LeasedNames::All(names.collect()),
-        };
-        Some((dir, ShardReply::Leased(Some(lease))))
+        match grant::describe(read, &wanted, (1, Duration::ZERO), |_| false) {
+            Ok(ShardReply::Leased(lease)) => Some((dir, lease?)),
+            _locked => None,
+        }
     });
     seen.collect()
 }
@@ -155,26 +144,48 @@ fn directories(bench: &Bench) -> BTreeMap<InodeId, ShardReply> {
 fn touched_by(change: &C, bench: &Bench) -> Touched {
     if let C::DestroyTransient(destroy) = change
         && let Ok(Some(terms)) = crate::draft_terms(ShardId(0), &bench.store, destroy.file)
+        && terms.replaces.is_none()
     {
         return Touched::One(terms.place.dir);
     }
-    Touched::by(change)
+    let read = StateReader::new(ShardId(0), &bench.store);
+    with_directory_of(read, Touched::by(change), Touched::file(change)).unwrap()
 }
 
-/// Leases depend on this: a change must name each directory that it alters.
+/// Leases depend on this: a change must name each directory in which it alters what a lease has
+/// told. Its sender, who keeps the lease, must be able to tell the file by its inode or its name.
 fn check_touched(
-    touched: Touched,
-    before: &BTreeMap<InodeId, ShardReply>,
+    (change, touched): (&C, Touched),
+    before: &BTreeMap<InodeId, Lease>,
     bench: &Bench,
-) -> BTreeMap<InodeId, ShardReply> {
+) -> BTreeMap<InodeId, Lease> {
     let after = directories(bench);
-    for (dir, seen) in before {
-        let is_touched = touched == Touched::Any || touched == Touched::One(*dir);
-        assert!(
-            is_touched || after.get(dir) == Some(seen),
-            "{dir} was altered by a change of {touched:?}: {seen:?}, {:?}",
-            after.get(dir)
-        );
+    let names_of = |lease: Option<&Lease>| match lease.map(|lease| &lease.names) {
+        Some(LeasedNames::All(names)) => Some(names.clone()),
+        Some(LeasedNames::AsKnown | LeasedNames::TooMany) | None => None,
+    };
+    for (dir, seen) in before.iter().filter(|_| touched != Touched::Any) {
+        let (old, new) = (names_of(Some(seen)), names_of(after.get(dir)));
+        if touched != Touched::One(*dir) {
+            let attributes = after.get(dir).map(|lease| lease.attributes);
+            assert_eq!(attributes, Some(seen.attributes), "{change:?}");
+            // A commit that leaves an old version changes the time of the name without ending leases.
+            let key = |leased: &LeasedName| (leased.name.clone(), leased.inode);
+            let keys = |names: &Vec<LeasedName>| names.iter().map(key).collect::<Vec<_>>();
+            let (old, new) = (old.as_ref().map(keys), new.as_ref().map(keys));
+            assert_eq!(old, new, "{change:?}");
+        }
+        for old in old.iter().flatten().filter(|old| old.file.is_some()) {
+            let is_kept = |new: &&LeasedName| (&new.name, new.inode) == (&old.name, old.inode);
+            let Some(new) = new.iter().flatten().find(is_kept) else {
+                continue;
+            };
+            let is_told = Touched::file(change) == Some(old.inode) || new.created != old.created;
+            assert!(
+                new.file == old.file || (is_told && touched == Touched::One(*dir)),
+                "{change:?} has turned {old:?} into {new:?}"
+            );
+        }
     }
     after
 }
@@ -211,7 +222,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         }
         let change = generator.change(&bench);
         let kind = change.kind();
-        let touched = touched_by(&change, &bench);
+        let (sent, touched) = (change.clone(), touched_by(&change, &bench));
         let answer = if generator.below(10) == 0 {
             let command = ShardCommand {
                 change,
@@ -222,7 +233,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         } else {
             bench.serve(change)
         };
-        seen = check_touched(touched, &seen, &bench);
+        seen = check_touched((&sent, touched), &seen, &bench);
         if answer.is_ok() {
             *accepted.entry(kind).or_insert(0) += 1;
         }

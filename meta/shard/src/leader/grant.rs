@@ -1,83 +1,112 @@
-//! The reply to a request for a lease.
+//! What a lease tells about its directory.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use eggs_machine::{Fault, StoreRead};
-use eggs_proto::shard::{Lease, LeaseRequest, LeasedName, LeasedNames, ListEntry, ShardReply};
-use eggs_proto::{InodeId, LEASED_NAMES_MAX, Refusal, ShardId};
+use eggs_proto::shard::{
+    Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames, ListEntry, ShardReply,
+};
+use eggs_proto::{InodeId, InodeKind, LEASED_NAMES_MAX, Refusal};
 
 use crate::queries;
-use crate::result::{OpReply, split};
+use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
 
 /// The longest duration of a lease, and so the longest wait for a change. Clients renew their
 /// leases ten times a second.
 pub const LEASE_MAX: Duration = Duration::from_millis(100);
 
-/// A lease that the leader has granted.
-#[derive(Clone, Copy, Debug)]
-pub struct GrantedLease {
-    shard: ShardId,
-    dir: InodeId,
-    id: u64,
-    /// Whether the client has the names already.
-    is_known: bool,
-    until: Instant,
+/// A lease has the extents of at most so many files, because each costs two reads of the state.
+const LAYOUTS_MAX: usize = 512;
+/// It has no further extents once they take so many bytes.
+const LAYOUT_BYTES_MAX: usize = 1 << 20;
+/// A file with more extents is not small.
+const FILE_EXTENTS_MAX: u32 = 4;
+
+/// The reply with the lease `id`, which lasts for `left`.
+///
+/// `is_changing` tells the files with a change under way. That change may have looked for leases
+/// while its file was in another directory.
+pub(crate) fn describe(
+    read: StateReader<'_>,
+    wanted: &LeaseRequest,
+    (id, left): (u64, Duration),
+    is_changing: impl Fn(InodeId) -> bool,
+) -> OpReply {
+    let ShardReply::Attributes(attributes) = queries::stat::answer(read, wanted.dir)? else {
+        return Err(Refusal::NotDirectory.into());
+    };
+    let names = if wanted.known == id {
+        LeasedNames::AsKnown
+    } else if attributes.size > wanted.names_max.min(LEASED_NAMES_MAX).into() {
+        LeasedNames::TooMany
+    } else {
+        list(read, wanted, is_changing)?
+    };
+    Ok(ShardReply::Leased(Some(Lease {
+        id,
+        ms: u32::try_from(left.as_millis()).unwrap_or(0),
+        attributes,
+        names,
+    })))
 }
 
-impl GrantedLease {
-    pub(super) const fn new(
-        shard: ShardId,
-        wanted: &LeaseRequest,
-        id: u64,
-        until: Instant,
-    ) -> Self {
-        Self {
-            shard,
-            dir: wanted.dir,
-            id,
-            is_known: wanted.known == id,
-            until,
-        }
+fn list(
+    read: StateReader<'_>,
+    wanted: &LeaseRequest,
+    is_changing: impl Fn(InodeId) -> bool,
+) -> OpResult<LeasedNames> {
+    let page = queries::list::read_page(read, wanted.dir, None, LEASED_NAMES_MAX)?;
+    if page.more {
+        return Ok(LeasedNames::TooMany); // it ends before a name that a transaction has locked
     }
-
-    /// Returns the reply. `store` must be read after the grant: earlier changes by other clients
-    /// are applied by then, and later ones wait.
-    pub fn reply(
-        &self,
-        now: Instant,
-        store: &dyn StoreRead,
-    ) -> Result<Result<ShardReply, Refusal>, Fault> {
-        split(self.answer(now, StateReader::new(self.shard, store)))
-    }
-
-    fn answer(&self, now: Instant, read: StateReader<'_>) -> OpReply {
-        let ShardReply::Attributes(attributes) = queries::stat::answer(read, self.dir)? else {
-            return Err(Refusal::NotDirectory.into());
-        };
-        let list = || queries::list::answer(read, self.dir, None, LEASED_NAMES_MAX);
-        let names = match (!self.is_known).then(list).transpose()? {
-            None => LeasedNames::AsKnown,
-            // A listing ends before a name that a transaction has locked.
-            Some(ShardReply::Listing { entries, more }) if !more => {
-                LeasedNames::All(entries.into_iter().map(leased_name).collect())
+    let mut names = Vec::with_capacity(page.entries.len());
+    for ListEntry { name, dentry, .. } in page.entries {
+        let (inode, created) = (dentry.inode, dentry.created);
+        let file = match dentry.attributes {
+            Some(attributes)
+                if attributes.links == 1
+                    && !is_changing(inode)
+                    && read.drafts(inode)?.is_empty() =>
+            {
+                let extents = None;
+                Some(LeasedFile {
+                    attributes,
+                    extents,
+                })
             }
-            Some(_) => LeasedNames::TooMany,
+            Some(_) | None => None,
         };
-        let left = self.until.saturating_duration_since(now);
-        Ok(ShardReply::Leased(Some(Lease {
-            id: self.id,
-            ms: u32::try_from(left.as_millis()).unwrap_or(0),
-            attributes,
-            names,
-        })))
+        names.push(LeasedName {
+            name,
+            inode,
+            created,
+            file,
+        });
     }
+    if wanted.detail == LeaseDetail::Extents {
+        add_extents(read, &mut names)?;
+    }
+    Ok(LeasedNames::All(names))
 }
 
-fn leased_name(entry: ListEntry) -> LeasedName {
-    LeasedName {
-        name: entry.name,
-        inode: entry.dentry.inode,
-        created: entry.dentry.created,
+fn add_extents(read: StateReader<'_>, names: &mut [LeasedName]) -> OpResult<()> {
+    let files = names.iter_mut().filter_map(|name| name.file.as_mut());
+    let files = files.filter(|file| file.attributes.inode.kind() == InodeKind::File);
+    let mut bytes = 0;
+    for file in files.take(LAYOUTS_MAX) {
+        let id = file.attributes.inode;
+        let record = read.file(id)?;
+        // A change of the holder may have been applied since the listing.
+        if record.stamp(id) != file.attributes.content() {
+            continue;
+        }
+        let page = queries::extents::read_page(read, (id, record), 0, FILE_EXTENTS_MAX)?;
+        let extents = page.entries.iter();
+        bytes += extents.map(queries::extents::encoded_bytes).sum::<usize>();
+        if bytes > LAYOUT_BYTES_MAX {
+            break;
+        }
+        file.extents = (!page.more).then_some(page.entries);
     }
+    Ok(())
 }

@@ -20,29 +20,36 @@
 //!
 //! **Invariant:** a request waits for recalls for at most [`RECALL_MS`], and then for leases.
 //! **Invariant:** no client gets a lease of a directory in which another client has a draft.
+//! **Invariant:** a lease covers a file only while its dentry caches its attributes. A change of
+//! the file waits for the leases of the directory with that dentry.
 
 mod admission;
-mod grant;
+pub(crate) mod grant;
 mod leases;
 mod pending;
 mod recalls;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::{Duration, Instant};
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::shard::{LeaseRequest, RecallId, RecallRequest};
-use eggs_proto::{RECALL_MS, ShardId};
+use eggs_proto::shard::{LeaseRequest, RecallId, RecallRequest, ShardReply, Touched};
+use eggs_proto::{InodeId, RECALL_MS, Refusal, ShardId};
 
 pub use admission::{Admission, admit};
-pub use grant::{GrantedLease, LEASE_MAX};
+pub use grant::LEASE_MAX;
 pub use leases::{Fate, Leases, Reign, Turn};
 pub use pending::PendingRequest;
-use pending::{DraftNews, RequestKind};
+use pending::{DraftNews, PendingChange, RequestKind};
 use recalls::{RecallTable, WaitReason};
 
+use crate::records::InodeRecord;
+use crate::result::split;
+use crate::state::StateReader;
 use crate::{DraftSubject, draft_owners};
 
 const RECALL: Duration = Duration::from_millis(RECALL_MS);
@@ -52,6 +59,8 @@ const RECALL: Duration = Duration::from_millis(RECALL_MS);
 pub struct ShardLeader {
     shard: ShardId,
     leases: Leases,
+    /// The number of changes under way, by the file that they name.
+    changing: BTreeMap<InodeId, u32>,
     recalls: RecallTable,
     /// Requests, recalls and leases take their numbers from one sequence, which starts after this.
     first: u64,
@@ -81,6 +90,7 @@ impl ShardLeader {
         Self {
             shard,
             leases: Leases::default(),
+            changing: BTreeMap::new(),
             recalls: RecallTable::default(),
             first,
             last: first,
@@ -88,7 +98,7 @@ impl ShardLeader {
     }
 
     /// Decides whether a request still waits. `store` must contain all finished changes. Only a
-    /// request that has met a draft reads it.
+    /// change of a file and a request that has met a draft read it.
     pub fn step(
         &mut self,
         now: Instant,
@@ -106,12 +116,14 @@ impl ShardLeader {
         Ok(match &mut request.kind {
             RequestKind::Query => LeaderStep::Serve,
             RequestKind::Change(change) => {
-                let begin = || self.leases.begin(now, change.client, change.touched);
-                match change.turn.get_or_insert_with(begin) {
-                    (_, Some(until)) if now < *until && !planted(Bug::LeaseNotAwaited) => {
-                        LeaderStep::Wait(ticket, *until)
+                if change.turn.is_none() {
+                    self.begin(now, store, change)?;
+                }
+                match change.turn.as_ref().and_then(|(_, until)| *until) {
+                    Some(until) if now < until && !planted(Bug::LeaseNotAwaited) => {
+                        LeaderStep::Wait(ticket, until)
                     }
-                    (_, Some(_) | None) => LeaderStep::Serve,
+                    Some(_) | None => LeaderStep::Serve,
                 }
             }
             RequestKind::Poll(RecallRequest { owner, .. }, patience) => {
@@ -138,6 +150,13 @@ impl ShardLeader {
         };
         if let Some((turn, _)) = change.turn {
             self.leases.end(now, turn, fate);
+            if let Some(Entry::Occupied(mut count)) = change.file.map(|id| self.changing.entry(id))
+            {
+                *count.get_mut() -= 1;
+                if *count.get() == 0 {
+                    count.remove();
+                }
+            }
         }
         match (change.news, fate) {
             (None, _) | (_, Fate::Dropped) => {}
@@ -151,7 +170,7 @@ impl ShardLeader {
         self.recalls.take_woken()
     }
 
-    /// Grants or extends a lease. With `None`, the reply is `Leased(None)`.
+    /// Grants or extends a lease if it can, and returns the reply.
     ///
     /// `reign` ends at most [`LEASE_MAX`] from now. `store` must contain all finished changes.
     pub fn grant(
@@ -160,15 +179,35 @@ impl ShardLeader {
         store: &dyn StoreRead,
         reign: Reign,
         wanted: &LeaseRequest,
-    ) -> Result<Option<GrantedLease>, Fault> {
+    ) -> Result<Result<ShardReply, Refusal>, Fault> {
         // The client would answer lookups itself, and so never recall the draft.
         let owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
         if owners.iter().any(|owner| *owner != wanted.client) {
-            return Ok(None);
+            return Ok(Ok(ShardReply::Leased(None)));
         }
         let fresh = self.number();
-        let granted = (self.leases).grant(now, reign, (wanted.client, wanted.dir), fresh);
-        Ok(granted.map(|id| GrantedLease::new(self.shard, wanted, id, reign.until)))
+        let Some(id) = (self.leases).grant(now, reign, (wanted.client, wanted.dir), fresh) else {
+            return Ok(Ok(ShardReply::Leased(None)));
+        };
+        let (read, left) = (StateReader::new(self.shard, store), reign.until - now);
+        let is_changing = |file| self.changing.contains_key(&file);
+        split(grant::describe(read, wanted, (id, left), is_changing))
+    }
+
+    /// Begins a change, and finds the leases that it has to wait for.
+    fn begin(
+        &mut self,
+        now: Instant,
+        store: &dyn StoreRead,
+        change: &mut PendingChange,
+    ) -> Result<(), Fault> {
+        let read = StateReader::new(self.shard, store);
+        let touched = with_directory_of(read, change.touched, change.file)?;
+        change.turn = Some(self.leases.begin(now, change.client, touched));
+        if let Some(file) = change.file {
+            *self.changing.entry(file).or_default() += 1;
+        }
+        Ok(())
     }
 
     fn arrive(&mut self, now: Instant, request: &mut PendingRequest) -> (RequestTicket, Instant) {
@@ -210,4 +249,22 @@ impl ShardLeader {
         self.last += 1;
         self.last
     }
+}
+
+/// Adds the directory whose leases may cover a file.
+pub(crate) fn with_directory_of(
+    read: StateReader<'_>,
+    touched: Touched,
+    file: Option<InodeId>,
+) -> Result<Touched, Fault> {
+    let file = file.filter(|_| !planted(Bug::FileLeaseNotAwaited));
+    let dir = match file.map(|file| read.inode(file)).transpose()?.flatten() {
+        Some(InodeRecord::File(record)) => record.cache_owner.map(|owner| owner.dir),
+        Some(InodeRecord::Directory(_)) | None => None,
+    };
+    Ok(match (touched, dir) {
+        (Touched::None, Some(dir)) => Touched::One(dir),
+        (Touched::One(named), Some(dir)) if named != dir => Touched::Any,
+        (touched, Some(_) | None) => touched,
+    })
 }

@@ -37,6 +37,8 @@ pub(super) enum RequestKind {
 pub(super) struct PendingChange {
     pub client: u64,
     pub touched: Touched,
+    /// The file whose attributes it may alter.
+    pub file: Option<InodeId>,
     pub news: Option<DraftNews>,
     /// Set after the recalls, together with the end of the leases that it waits for.
     pub turn: Option<(Turn, Option<Instant>)>,
@@ -104,6 +106,7 @@ impl PendingRequest {
         let pending = PendingChange {
             client,
             touched,
+            file: Touched::file(change),
             news,
             turn: None,
         };

@@ -2,10 +2,10 @@
 
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    ContentChange, DestroyTransient, DraftAccess, DraftFate, EndDraft, NewContent, ShardChange,
-    ShardQuery, UnlinkFile,
+    ContentChange, DestroyTransient, DraftAccess, DraftFate, EndDraft, Lease, LeaseDetail,
+    LeasedFile, LeasedNames, NewContent, ShardChange, ShardQuery, UnlinkFile,
 };
-use eggs_proto::{DRAFT_MS, InodeId, RECALL_POLL_MS};
+use eggs_proto::{DRAFT_MS, RECALL_POLL_MS};
 
 use super::LeaderStep::{Recall, Serve, Wait};
 use super::recalls::OWNERS_MAX;
@@ -90,12 +90,32 @@ impl DraftBench {
         matches!(step, Wait(ticket, _) if self.leader.take_woken().contains(&ticket))
     }
 
-    fn is_granted(&mut self, client: u64) -> bool {
+    fn lease(&mut self, client: u64) -> Option<Lease> {
         let (epoch, until) = ((1, 0), self.now + LEASE_MAX);
-        let (dir, known) = (ROOT, 0);
-        let (reign, wanted) = (Reign { epoch, until }, LeaseRequest { client, dir, known });
-        let granted = (self.leader).grant(self.now, &self.bench.store, reign, &wanted);
-        granted.unwrap().is_some()
+        let wanted = LeaseRequest {
+            client,
+            dir: ROOT,
+            known: 0,
+            names_max: 10,
+            detail: LeaseDetail::Extents,
+        };
+        let reign = Reign { epoch, until };
+        match (self.leader).grant(self.now, &self.bench.store, reign, &wanted) {
+            Ok(Ok(ShardReply::Leased(lease))) => lease,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn is_granted(&mut self, client: u64) -> bool {
+        self.lease(client).is_some()
+    }
+
+    /// The files that a lease of the owner covers.
+    fn covered(&mut self) -> Vec<LeasedFile> {
+        let LeasedNames::All(names) = self.lease(OWNER).unwrap().names else {
+            panic!("the directory is small");
+        };
+        names.into_iter().filter_map(|name| name.file).collect()
     }
 
     fn end(&self) -> EndDraft {
@@ -259,6 +279,43 @@ fn the_deadline_of_a_draft_waits_for_the_lease_of_its_owner() {
     assert!(matches!(b.step(&mut collector), Wait(..)));
     b.now += MS;
     assert_eq!(b.step(&mut collector), Serve);
+}
+
+#[test]
+fn a_change_of_a_file_waits_for_the_lease_of_its_directory() {
+    let mut b = DraftBench::new();
+    b.change_as_owner(b.end());
+    let [
+        LeasedFile {
+            attributes,
+            extents: Some(extents),
+        },
+    ] = &b.covered()[..]
+    else {
+        panic!("the lease covers the file");
+    };
+    assert_eq!((attributes.size, extents.len()), (3, 1));
+    let append = commit(attributes.inode, ContentChange::Append(b"more".to_vec()));
+    let (mut pending, step) = b.change(OTHER, &append.into());
+    assert!(matches!(step, Wait(..)));
+    b.now += LEASE_MAX;
+    assert_eq!(b.step(&mut pending), Serve);
+}
+
+#[test]
+fn a_lease_leaves_out_files_with_a_draft_or_a_change_under_way() {
+    let mut b = DraftBench::new();
+    let file = b.bench.create_file("old");
+    let append = commit(file, ContentChange::Append(b"more".to_vec()));
+    let (pending, _) = b.change(OWNER, &append.into());
+    assert_eq!(b.covered(), []);
+    b.leader.finish(b.now, pending, Fate::Dropped);
+    assert_eq!(b.covered().len(), 1);
+    let next = b.bench.inline_content(b"1");
+    b.bench
+        .save(&next, terms(place("old"), Some(file)))
+        .unwrap();
+    assert_eq!(b.covered(), []);
 }
 
 #[test]

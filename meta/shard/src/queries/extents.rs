@@ -43,17 +43,28 @@ pub(crate) fn answer(
         read.find_version((id, file), version, right.now)?
     };
     let size = file.size();
+    let page = read_page(read, (id, file), offset, limit)?;
+    Ok(ShardReply::Extents {
+        extents: page.entries,
+        more: page.more,
+        content: ContentStamp { version, size },
+    })
+}
+
+/// Reads a page of the extents of a file, without asking for a right.
+pub(crate) fn read_page(
+    read: StateReader<'_>,
+    (id, file): (InodeId, FileRecord),
+    offset: u64,
+    limit: u32,
+) -> OpResult<ReplyPage<Extent>> {
     let mut page = ReplyPage::new(limit);
     match file.content {
         FileContent::Extents { .. } => fill(&mut page, read, id, offset)?,
         FileContent::Whole(bytes) => fill_with_whole(&mut page, bytes, offset),
         FileContent::Target(_) => return Err(InvalidArgument::Kind.into()),
     }
-    Ok(ShardReply::Extents {
-        extents: page.entries,
-        more: page.more,
-        content: ContentStamp { version, size },
-    })
+    Ok(page)
 }
 
 fn fill(
@@ -106,7 +117,8 @@ fn check_right(file: &FileRecord, right: ReadRight) -> OpResult<()> {
     }
 }
 
-fn encoded_bytes(extent: &Extent) -> usize {
+/// The approximate size of an extent in a reply, in bytes.
+pub(crate) fn encoded_bytes(extent: &Extent) -> usize {
     const EXTENT_BYTES: usize = 40;
     const BLOCK_BYTES: usize = 31;
     EXTENT_BYTES

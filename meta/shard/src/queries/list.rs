@@ -23,6 +23,20 @@ pub(crate) fn answer(
     after: Option<&DirectoryCursor>,
     limit: u32,
 ) -> OpReply {
+    let ReplyPage {
+        mut entries, more, ..
+    } = read_page(read, dir, after, limit)?;
+    describe_all(read, &mut entries)?;
+    Ok(ShardReply::Listing { entries, more })
+}
+
+/// Reads a page whose entries have only the attributes that their dentries cache.
+pub(crate) fn read_page(
+    read: StateReader<'_>,
+    dir: InodeId,
+    after: Option<&DirectoryCursor>,
+    limit: u32,
+) -> OpResult<ReplyPage<ListEntry>> {
     read.directory(dir)?;
     let from = match after {
         None => keys::inode(dir).to_vec(),
@@ -55,12 +69,7 @@ pub(crate) fn answer(
         };
         Ok(page.add(ListEntry { hash, name, dentry }, bytes))
     })?;
-    let mut entries = page.entries;
-    describe_all(read, &mut entries)?;
-    Ok(ShardReply::Listing {
-        entries,
-        more: page.more,
-    })
+    Ok(page)
 }
 
 /// Adds the attributes that the dentries do not cache, for inodes of this shard. The lookups are

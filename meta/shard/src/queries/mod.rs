@@ -9,7 +9,7 @@ pub(crate) mod list;
 pub(crate) mod list_sorted;
 pub(crate) mod lookup;
 pub(crate) mod owners;
-mod page;
+pub(crate) mod page;
 pub(crate) mod read_link;
 pub(crate) mod snapshots;
 pub(crate) mod stat;

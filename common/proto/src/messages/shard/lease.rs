@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Attributes, InodeId, Name, Time};
+use crate::{Attributes, Extent, InodeId, Name, Time};
 
 /// Requests or extends a lease of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -14,6 +14,20 @@ pub struct LeaseRequest {
     pub dir: InodeId,
     /// The lease with which the client last received all names, if it still has them. Otherwise 0.
     pub known: u64,
+    /// The reply has no names if the directory has more than these, or than `LEASED_NAMES_MAX`.
+    pub names_max: u32,
+    /// What the client wants to know about files.
+    pub detail: LeaseDetail,
+}
+
+/// What a lease tells about the files of its directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LeaseDetail {
+    /// Their attributes.
+    Attributes,
+    /// Also the extents of small files. Restricted clients get none, because each file has its own
+    /// permissions.
+    Extents,
 }
 
 /// A lease of a directory.
@@ -39,6 +53,19 @@ pub struct LeasedName {
     pub inode: InodeId,
     /// Creation time of the name.
     pub created: Time,
+    /// Present if the lease covers the file or symlink: it is on this shard, has no other name and
+    /// no draft, and no change of it is under way.
+    pub file: Option<LeasedFile>,
+}
+
+/// A file that no other client changes while the lease lasts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LeasedFile {
+    /// Its attributes.
+    pub attributes: Attributes,
+    /// All its extents, if the client asked for them and they fit into the reply. Repair may move
+    /// their blocks during the lease.
+    pub extents: Option<Vec<Extent>>,
 }
 
 /// The names that a lease covers.
@@ -46,7 +73,7 @@ pub struct LeasedName {
 pub enum LeasedNames {
     /// The names that the client knows, including its own changes.
     AsKnown,
-    /// All names, at most `LEASED_NAMES_MAX`.
+    /// All names, in the order of listings.
     All(Vec<LeasedName>),
     /// The directory has more names.
     TooMany,

@@ -29,7 +29,7 @@ pub use commit::{CommitContent, CommittedFile, ContentChange, DraftAccess, KeepO
 pub use convert::ConvertExtent;
 pub use damage::{FileOwners, FileStage, MarkBlocks};
 pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
-pub use lease::{Lease, LeaseRequest, LeasedName, LeasedNames};
+pub use lease::{Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
 pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};

@@ -1,5 +1,5 @@
 //! Which directories a change may alter: their names, what those stand for, and their own
-//! attributes.
+//! attributes. And which file a change may alter without touching its name.
 
 use super::arguments::{Publish, PublishTarget};
 use super::{
@@ -114,5 +114,79 @@ impl Touched {
             | C::BeginHeal { .. }
             | C::FinishHeal { .. } => Self::None,
         }
+    }
+
+    /// The file or symlink whose attributes a change may alter although its name stays. A draft
+    /// counts as a change of the file that it replaces from the moment it is saved.
+    pub fn file(change: &C) -> Option<InodeId> {
+        let inode = match change {
+            C::SetAttributes(SetAttributes { inode, .. })
+            | C::SetXattr(SetXattr { inode, .. })
+            | C::RemoveXattr(RemoveXattr { inode, .. })
+            | C::Undelete(UndeleteFile { inode, .. }) => Some(*inode),
+            C::Commit(commit) => Some(commit.file).filter(|_| commit.draft.is_none()),
+            C::SaveDraft(SaveDraft { terms, .. }) | C::RenewDraft(RenewDraft { terms, .. }) => {
+                terms.replaces
+            }
+            C::AddName(added) => Some(added.file),
+            C::AddReference(added) => Some(added.file),
+            C::ConvertExtent(converted) => Some(converted.file),
+            C::RelinkExtent(relinked) => Some(relinked.file),
+            C::Repair(ShardRepair::File { file } | ShardRepair::Owners { file, .. }) => Some(*file),
+            C::Repair(_)
+            | C::CreateTransient(_)
+            | C::AddInline(_)
+            | C::AddHole(_)
+            | C::AddExtent(_)
+            | C::ReplaceBlocks(_)
+            | C::CertifyExtent(_)
+            | C::Publish(_)
+            | C::CreateFile(_)
+            | C::Symlink(_)
+            | C::KeepAlive(_)
+            | C::Scrap(_)
+            | C::Unlink(_)
+            | C::Rename(_)
+            | C::SetPolicy(_)
+            | C::ClearPolicy(_)
+            | C::DestroyTransient(_)
+            | C::CollectSnapshot(_)
+            | C::BeginCollect(_)
+            | C::ScrapForeign(_)
+            | C::RemoveDirectory(_)
+            | C::GarbageErased(_)
+            | C::CreateDirectory(_)
+            | C::AbandonDirectory(_)
+            | C::LinkDirectory(_)
+            | C::LockDentry(_)
+            | C::ReleaseDentry(_)
+            | C::DetachDirectory(_)
+            | C::SettleDirectory(_)
+            | C::CreateWithExtent(_)
+            | C::ReviveDirectory(_)
+            | C::LockVersion(_)
+            | C::RestoreDentry(_)
+            | C::Reserve(_)
+            | C::ReserveName(_)
+            | C::ReportTrees(_)
+            | C::SettleTrees(_)
+            | C::AdvanceTime(_)
+            | C::BeginHeal(_)
+            | C::FinishHeal(_)
+            | C::ShareExtents(_)
+            | C::DropReference(_)
+            | C::ReportReferences(_)
+            | C::SettleReferences(_)
+            | C::AssignToHdd(_)
+            | C::SetLocks(_)
+            | C::EndDraft(_)
+            | C::WatchFiles(_)
+            | C::SettleAbandoned(_)
+            | C::MarkBlocks(_)
+            | C::DiscardUnnamed(_)
+            | C::MarkDeleted(_)
+            | C::DiscardVersion(_) => None,
+        };
+        inode.filter(|inode| !inode.is_directory())
     }
 }

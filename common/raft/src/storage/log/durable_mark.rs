@@ -2,8 +2,8 @@
 //!
 //! RocksDB truncates its write-ahead log at the first damaged record, without an error. A Raft
 //! replica would then forget entries that it has acknowledged. The mark detects this. It may lag
-//! behind the log by [`MARK_DELAY`], and damage to these last batches stays undetected. A sync of
-//! the mark before every acknowledgement would double the write latency (ADR 27).
+//! behind the log by [`MARK_DELAY`]. Only the peers detect the loss of these last batches (ADR 73).
+//! A sync of the mark for each commit would double the flushes of a lone writer (ADR 27).
 //!
 //! The file has two slots, written in turn, so that a torn write leaves the other one intact.
 
@@ -23,7 +23,7 @@ use crate::fatal::FaultReporter;
 use crate::sim::mark_file::MarkFile;
 
 /// Maximum delay between the sync of a batch and its mark.
-const MARK_DELAY: Duration = Duration::from_millis(5);
+const MARK_DELAY: Duration = Duration::from_millis(100);
 const MAGIC: u64 = 0x6b72_616d_7367_6765;
 const SLOT_BYTES: u64 = 4096;
 

@@ -1,0 +1,174 @@
+"""Times whole jobs, one program at a time, on mounts that take turns. Each job checks its result.
+
+A mount is PREFIX=PATH. The CPU time of a job is that of the processes whose names begin with the prefix, and its flushes are
+those of all disks. Needs root, to empty the kernel's caches.
+"""
+
+import argparse
+import json
+import mmap
+import os
+import random
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections import defaultdict
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+NOISE = random.Random(1).randbytes(8 << 20)
+SAMPLES, SAMPLE_BYTES, CLASSES, THREADS = 2000, 110_000, 20, 8
+TENSORS = 64  # of the size of NOISE
+IDLE_SECONDS = 30
+
+
+def run(command, **environment):
+    return subprocess.check_output(command, shell=True, text=True, env=os.environ | environment)
+
+
+class Jobs:
+    """The jobs of one round in the folder `top`. Later ones use the files of earlier ones."""
+
+    def __init__(self, top, archive, files):
+        self.top, self.site, self.archive, self.files = top, top / "site", archive, files
+
+    def unpack(self):
+        run(f"mkdir {self.site} && tar xf {self.archive} -C {self.site}")
+
+    def import_numpy(self):
+        found = run(f"{sys.executable} -B -c 'import numpy; print(numpy.__file__)'", PYTHONPATH=str(self.site))
+        assert found.startswith(str(self.site)), found
+
+    def find(self):
+        assert run(f"find {self.site} -type f -printf '%s\\n'").count("\n") == self.files
+
+    def grep(self):
+        assert run(f"grep -rl ndarray {self.site}").count("\n") > 100
+
+    def remove(self):
+        run(f"rm -r {self.site}")
+
+    def sample(self, number):
+        return self.top / f"class{number % CLASSES}/{number}", NOISE[number * 1000 : number * 1000 + SAMPLE_BYTES]
+
+    def write_samples(self):
+        for number in range(CLASSES):
+            (self.top / f"class{number}").mkdir()
+        with ThreadPoolExecutor(THREADS) as pool:
+            list(pool.map(lambda number: Path.write_bytes(*self.sample(number)), range(SAMPLES)))
+
+    def read_samples(self):
+        def is_intact(number):
+            path, content = self.sample(number)
+            return path.read_bytes() == content
+
+        with ThreadPoolExecutor(THREADS) as pool:
+            assert all(pool.map(is_intact, random.sample(range(SAMPLES), SAMPLES)))
+
+    def save(self):
+        with open(self.top / "model.tmp", "wb") as file:
+            file.writelines([NOISE] * TENSORS)
+            os.fsync(file.fileno())
+        (self.top / "model.tmp").rename(self.top / "model")
+
+    def load(self):
+        with open(self.top / "model", "rb") as file:
+            assert all(file.read(len(NOISE)) == NOISE for _ in range(TENSORS))
+
+    def load_mapped(self):
+        with open(self.top / "model", "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as model:
+            for start in random.sample(range(0, len(model), len(NOISE)), TENSORS):
+                assert model[start : start + len(NOISE)] == NOISE
+
+
+def cold_and_again(name, job):
+    return [(f"{name}, cold", job), (f"{name}, again", job)]
+
+
+JOBS = [
+    ("tar x", Jobs.unpack),
+    *cold_and_again("import numpy", Jobs.import_numpy),
+    *cold_and_again("find -printf", Jobs.find),
+    *cold_and_again("grep -r", Jobs.grep),
+    ("rm -r", Jobs.remove),
+    ("write samples", Jobs.write_samples),
+    *cold_and_again("read samples", Jobs.read_samples),
+    ("save model", Jobs.save),
+    ("load model, cold", Jobs.load),
+    ("load model by mmap, cold", Jobs.load_mapped),
+]
+
+
+def counters(prefix):
+    """The time, the CPU seconds of the processes with this prefix, and the flushes of all disks."""
+    ticks = 0
+    for path in Path("/proc").glob("[0-9]*/stat"):
+        try:
+            name, _, rest = path.read_text().partition("(")[2].rpartition(")")
+        except OSError:
+            continue  # the process has ended
+        if name.startswith(prefix):
+            ticks += sum(map(int, rest.split()[11:13]))
+    flushes = sum(int(path.read_text().split()[15]) for path in Path("/sys/block").glob("*/stat"))
+    return time.monotonic(), ticks / os.sysconf("SC_CLK_TCK"), flushes
+
+
+def measure(prefix, work):
+    before = counters(prefix)
+    work()
+    return [after - earlier for after, earlier in zip(counters(prefix), before)]
+
+
+def measure_rounds(mounts, packages, rounds, only):
+    """Returns the medians of seconds, CPU seconds and flushes, by job and mount."""
+    runs = defaultdict(lambda: defaultdict(list))
+    files = sum(path.is_file() for path in packages.rglob("*"))
+    with tempfile.NamedTemporaryFile(suffix=".tar") as archive:
+        run(f"tar cf {archive.name} -C {packages} .")
+        for prefix, mount in mounts * rounds:
+            jobs = Jobs(Path(tempfile.mkdtemp(dir=mount)), archive.name, files)
+            for name, job in (pair for pair in JOBS if pair[0].startswith(only)):
+                if name.endswith("cold"):
+                    os.sync()
+                    Path("/proc/sys/vm/drop_caches").write_text("3")
+                runs[name][prefix].append(measure(prefix, lambda: job(jobs)))
+                print(f"{prefix}: {name}: {runs[name][prefix][-1][0]:.2f} s", file=sys.stderr)
+            shutil.rmtree(jobs.top)
+    return {
+        name: {prefix: [statistics.median(column) for column in zip(*rows)] for prefix, rows in by_mount.items()}
+        for name, by_mount in runs.items()
+    }
+
+
+def print_table(results, prefixes):
+    print(f"| job: seconds (CPU seconds, flushes) | {' | '.join(prefixes)} | first ÷ last |")
+    print("|---" * (len(prefixes) + 2) + "|")
+    for name, by_mount in results.items():
+        cells = (f"{seconds:.2f} ({cpu:.2f}, {flushes:.0f})" for seconds, cpu, flushes in by_mount.values())
+        times = [seconds for seconds, _, _ in by_mount.values()]
+        print(f"| {name} | {' | '.join(cells)} | {times[0] / times[-1]:.2f} |")
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("mounts", nargs="+", type=lambda text: text.split("=", 1), metavar="PREFIX=PATH")
+    parser.add_argument("--packages", type=Path, required=True, help="a folder into which pip has installed numpy")
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--only", type=lambda text: tuple(text.split(",")), default="", help="jobs whose names begin so")
+    parser.add_argument("--json", action="store_true")
+    args = parser.parse_args()
+    results = measure_rounds(args.mounts, args.packages, args.rounds, args.only)
+    if "idle".startswith(args.only):
+        time.sleep(IDLE_SECONDS)  # for the work that the jobs have left
+        results["idle"] = {prefix: measure(prefix, lambda: time.sleep(IDLE_SECONDS)) for prefix, _ in args.mounts}
+    if args.json:
+        print(json.dumps(results))
+    else:
+        print_table(results, [prefix for prefix, _ in args.mounts])
+
+
+if __name__ == "__main__":
+    main()

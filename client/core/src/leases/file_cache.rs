@@ -1,0 +1,125 @@
+//! Cache of the files that leases of directories cover.
+//!
+//! Pure. An entry counts only while the lease of its directory lasts, and while the names of that
+//! directory come from the same reply. The directory cache checks both.
+//!
+//! **Invariant:** an entry comes from the reply to a request for a lease, and this client has not
+//! changed the file since it sent that request.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_proto::shard::LeasedFile;
+use eggs_proto::{Attributes, Extent, ExtentBody, InodeId};
+
+/// The memory of all entries, in bytes. Beyond that, the cache is emptied.
+const BYTES_MAX: usize = 128 << 20;
+/// Approximate memory of an entry, and of each of its extents, without inline content.
+const ENTRY_BYTES: usize = 256;
+
+/// The cached files.
+#[derive(Debug, Default)]
+pub(super) struct FileCache {
+    files: HashMap<InodeId, CachedFile>,
+    bytes: usize,
+    /// The number of unfinished changes of this client, by file.
+    changing: HashMap<InodeId, u32>,
+    /// The files whose changes have ended during a request for a lease, by its directory.
+    spoiled: HashMap<InodeId, HashSet<InodeId>>,
+}
+
+/// The reply that an entry comes from.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FileOrigin {
+    pub(super) dir: InodeId,
+    /// The logical time of its arrival.
+    pub(super) listing: u64,
+    /// When the client has asked for it.
+    pub(super) asked: Duration,
+}
+
+#[derive(Debug)]
+pub(super) struct CachedFile {
+    pub(super) origin: FileOrigin,
+    pub(super) attributes: Attributes,
+    pub(super) extents: Option<Arc<[Extent]>>,
+    /// The next file of the listing whose content is in blocks.
+    pub(super) next: Option<InodeId>,
+}
+
+impl CachedFile {
+    fn bytes(&self) -> usize {
+        let of_extent = |extent: &Extent| match &extent.body {
+            ExtentBody::Inline(content) => ENTRY_BYTES + content.len(),
+            ExtentBody::Hole | ExtentBody::Blocks { .. } => ENTRY_BYTES,
+        };
+        let extents = self.extents.as_deref().unwrap_or_default();
+        ENTRY_BYTES + extents.iter().map(of_extent).sum::<usize>()
+    }
+}
+
+impl FileCache {
+    pub(super) fn get(&self, file: InodeId) -> Option<&CachedFile> {
+        self.files.get(&file)
+    }
+
+    /// Drops a file whose name this client changes.
+    pub(super) fn forget(&mut self, file: InodeId) {
+        if let Some(gone) = self.files.remove(&file) {
+            self.bytes -= gone.bytes();
+        }
+    }
+
+    /// Registers a change of this client. [`FileCache::end_change`] must follow.
+    pub(super) fn begin_change(&mut self, file: InodeId) {
+        self.forget(file);
+        *self.changing.entry(file).or_default() += 1;
+    }
+
+    pub(super) fn end_change(&mut self, file: InodeId) {
+        match self.changing.get_mut(&file) {
+            Some(count) if *count > 1 => *count -= 1,
+            Some(_) | None => drop(self.changing.remove(&file)),
+        }
+        for (dir, spoiled) in &mut self.spoiled {
+            if dir.shard() == file.shard() {
+                spoiled.insert(file);
+            }
+        }
+    }
+
+    /// Registers a request for a lease. [`FileCache::end_request`] must follow.
+    pub(super) fn begin_request(&mut self, dir: InodeId) {
+        self.spoiled.entry(dir).or_default();
+    }
+
+    /// Caches the files of a reply, which are in the order of the listing.
+    pub(super) fn end_request(&mut self, origin: FileOrigin, files: Vec<LeasedFile>) {
+        let Some(spoiled) = self.spoiled.remove(&origin.dir) else {
+            return;
+        };
+        if self.bytes >= BYTES_MAX {
+            (self.files, self.bytes) = (HashMap::new(), 0);
+        }
+        let mut next = None;
+        for told in files.into_iter().rev() {
+            let inode = told.attributes.inode;
+            if spoiled.contains(&inode) || self.changing.contains_key(&inode) {
+                continue;
+            }
+            let file = CachedFile {
+                origin,
+                attributes: told.attributes,
+                extents: told.extents.map(Arc::from),
+                next,
+            };
+            if file.attributes.physical_bytes > 0 {
+                next = Some(inode);
+            }
+            self.forget(inode);
+            self.bytes += file.bytes();
+            self.files.insert(inode, file);
+        }
+    }
+}

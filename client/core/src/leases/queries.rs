@@ -1,0 +1,181 @@
+//! Answers from leases, and the requests that acquire and renew them.
+
+use std::time::Duration;
+
+use eggs_cluster::{Deadline, GroupCall};
+use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::{Attributes, InodeId, Name};
+
+use super::directory_cache::{DirectoryUse, KnownContent, NameState, QueryStamp};
+use super::{DirectoryLeases, now};
+use crate::client::{Client, Inner};
+use crate::raw::QUERY_ATTEMPT;
+
+impl Client {
+    /// Returns for how long a name keeps standing for this inode, or stays free with `None`. Only
+    /// this client can change it sooner. Zero if no lease says so.
+    pub fn name_lasts(&self, dir: InodeId, name: &Name, inode: Option<InodeId>) -> Duration {
+        let (cache, now) = (&self.inner.leases.0.lock().cache, now());
+        match cache.name(now, dir, name) {
+            NameState::Free if inode.is_none() => cache.lease_left(now, dir),
+            NameState::Inode(known, _) if inode == Some(known) => cache.lease_left(now, dir),
+            NameState::Free | NameState::Inode(..) | NameState::Unknown => Duration::ZERO,
+        }
+    }
+
+    /// Returns for how long an inode keeps these attributes. Only this client can change them
+    /// sooner. Zero if no lease says so.
+    pub fn attributes_last(&self, attributes: &Attributes) -> Duration {
+        let (cache, now) = (&self.inner.leases.0.lock().cache, now());
+        let is_known = cache.attributes(now, attributes.inode) == Some(*attributes);
+        let dir = cache.lessor(attributes.inode).filter(|_| is_known);
+        dir.map_or(Duration::ZERO, |dir| cache.lease_left(now, dir))
+    }
+
+    /// Lists a whole directory by a lease, for a caller that is going to look its names up.
+    ///
+    /// Returns `None` if the directory has more than [`eggs_proto::LEASED_NAMES_MAX`] names or is
+    /// being changed; then use [`Client::list`]. Only some entries have attributes.
+    pub async fn list_leased(&self, dir: InodeId) -> Option<Vec<ListEntry>> {
+        let inner = &self.inner;
+        inner
+            .need(dir, DirectoryUse::Listing, self.deadline())
+            .await;
+        inner.leases.0.lock().cache.listing(now(), dir)
+    }
+}
+
+impl Inner {
+    /// Returns the cached dentry of a name, or `Some(None)` if the name is free. The dentry has
+    /// attributes if they are cached, too. Returns `None` if the client must ask the shard.
+    pub(crate) async fn known_name(
+        &self,
+        dir: InodeId,
+        name: &Name,
+        deadline: Deadline,
+    ) -> Option<Option<Dentry>> {
+        self.need(dir, DirectoryUse::Lookup(name), deadline).await;
+        let (cache, now) = (&self.leases.0.lock().cache, now());
+        match cache.name(now, dir, name) {
+            NameState::Free => Some(None),
+            NameState::Inode(inode, created) => {
+                let attributes = cache.attributes(now, inode);
+                // One query answers for the name and the attributes of any other file.
+                (inode.is_directory() || attributes.is_some()).then_some(Some(Dentry {
+                    inode,
+                    created,
+                    attributes,
+                }))
+            }
+            NameState::Unknown => None,
+        }
+    }
+
+    /// Returns the cached attributes of an inode.
+    pub(crate) async fn known_attributes(
+        &self,
+        inode: InodeId,
+        deadline: Deadline,
+    ) -> Option<Attributes> {
+        let dir = self.leases.0.lock().cache.lessor(inode)?;
+        self.need(dir, DirectoryUse::Attributes, deadline).await;
+        self.leases.0.lock().cache.attributes(now(), inode)
+    }
+
+    /// Returns the cached extents of a file.
+    pub(crate) async fn known_content(
+        &self,
+        file: InodeId,
+        deadline: Deadline,
+    ) -> Option<KnownContent> {
+        let dir = self.leases.0.lock().cache.lessor(file)?;
+        self.need(dir, DirectoryUse::Open(file), deadline).await;
+        self.leases.0.lock().cache.content(now(), file)
+    }
+
+    /// Returns up to `count` files with blocks that follow a file in the listing of its directory.
+    pub(crate) fn following_contents(&self, file: InodeId, count: usize) -> Vec<KnownContent> {
+        self.leases.0.lock().cache.following(now(), file, count)
+    }
+
+    /// Returns a stamp for a query whose answer goes into the cache. Call this before sending it.
+    pub(crate) fn query_stamp(&self) -> QueryStamp {
+        self.leases.0.lock().cache.query_stamp()
+    }
+
+    /// Caches the dentry that the shard returned for a name.
+    pub(crate) fn learn_name(
+        &self,
+        place: (InodeId, &Name),
+        query_stamp: QueryStamp,
+        found: Option<&Dentry>,
+    ) {
+        let stands = found.map_or(NameState::Free, |dentry| {
+            NameState::Inode(dentry.inode, dentry.created)
+        });
+        let mut state = self.leases.0.lock();
+        state.cache.learn_name(now(), place, query_stamp, stands);
+    }
+
+    /// Caches the attributes that the shard returned for a directory.
+    pub(crate) fn learn_attributes(&self, query_stamp: QueryStamp, attributes: &Attributes) {
+        let mut state = self.leases.0.lock();
+        state
+            .cache
+            .learn_attributes(now(), query_stamp, *attributes);
+    }
+
+    /// Acquires or renews the lease of a directory that the client uses often.
+    async fn need(&self, dir: InodeId, used: DirectoryUse<'_>, deadline: Deadline) {
+        let asked = now();
+        let (client, wanted) = {
+            let mut state = self.leases.0.lock();
+            let wanted = state.cache.need(asked, dir, used);
+            (state.client, wanted)
+        };
+        let Some(wanted) = wanted else {
+            return;
+        };
+        let mut asking = LeaseAttempt {
+            leases: &self.leases,
+            client,
+            asked,
+            about: (dir, wanted.query_stamp),
+            lease: None,
+        };
+        let shard = dir.shard();
+        let request = ShardRequest::Lease(LeaseRequest {
+            client,
+            dir,
+            known: wanted.known,
+            names_max: wanted.names_max,
+            detail: wanted.detail,
+        });
+        let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
+        // Without a leader there is no lease. Then the caller sends its own query and waits for
+        // that.
+        let deadline = deadline.sooner(QUERY_ATTEMPT);
+        if let Ok(ShardReply::Leased(lease)) = self.cluster.call_group(&call, deadline).await {
+            asking.lease = lease;
+        }
+    }
+}
+
+/// An attempt to get a lease. Dropped without one, it counts as refused.
+struct LeaseAttempt<'a> {
+    leases: &'a DirectoryLeases,
+    client: u64,
+    asked: Duration,
+    about: (InodeId, QueryStamp),
+    lease: Option<eggs_proto::shard::Lease>,
+}
+
+impl Drop for LeaseAttempt<'_> {
+    fn drop(&mut self) {
+        let mut state = self.leases.0.lock();
+        if state.client == self.client {
+            let times = (self.asked, now());
+            state.cache.answered(times, self.about, self.lease.take());
+        }
+    }
+}

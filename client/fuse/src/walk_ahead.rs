@@ -1,0 +1,89 @@
+//! Readahead across files, for programs that read a directory in the order of its listing, as
+//! `grep -r` and `tar c` do.
+//!
+//! Only reads count, not opens. So files that the kernel still has in its cache start no request.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use eggs_client::{Client, FileReader};
+use eggs_proto::{ContentStamp, InodeId};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
+use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
+
+/// So many files are fetched ahead of a walk.
+const AHEAD: usize = 4;
+/// Larger files are not fetched ahead, in bytes.
+const FILE_BYTES_MAX: u64 = 512 << 10;
+/// The files that the mount expects or holds, for all walks together.
+const FILES_MAX: usize = 32;
+
+type FetchedBytes = Shared<BoxFuture<'static, Option<Bytes>>>;
+
+/// The walks of all programs on a mount.
+#[derive(Default)]
+pub(crate) struct WalkAhead(Mutex<VecDeque<ExpectedFile>>);
+
+/// A file that follows one that a program has read.
+struct ExpectedFile {
+    file: InodeId,
+    content: ContentStamp,
+    /// Set once two files have been read in order.
+    bytes: Option<FetchedBytes>,
+}
+
+impl WalkAhead {
+    /// Notes a read. Returns its bytes if they were fetched ahead.
+    pub(crate) async fn read(
+        &self,
+        client: &Client,
+        reader: &FileReader,
+        range: Range<u64>,
+    ) -> Option<Bytes> {
+        let whole = self.note(client, reader, range.start)?.await?;
+        let within = |offset: u64| offset.min(whole.len() as u64) as usize;
+        Some(whole.slice(within(range.start)..within(range.end)))
+    }
+
+    fn note(&self, client: &Client, reader: &FileReader, offset: u64) -> Option<FetchedBytes> {
+        let mut expected = self.0.lock();
+        let own = expected.iter().find(|it| it.is(reader));
+        let (is_in_order, bytes) = (own.is_some(), own.and_then(|it| it.bytes.clone()));
+        if offset > 0 {
+            return bytes;
+        }
+        let count = if is_in_order { AHEAD } else { 1 };
+        for next in client.following_files(reader.inode(), count) {
+            let known = expected.iter().position(|it| it.is(&next));
+            let mut bytes = known.and_then(|at| expected.remove(at)?.bytes);
+            let (file, content) = (next.inode(), next.content());
+            if bytes.is_none() && is_in_order && next.size() <= FILE_BYTES_MAX {
+                bytes = Some(fetch(next));
+            }
+            expected.truncate(FILES_MAX - 1);
+            expected.push_front(ExpectedFile {
+                file,
+                content,
+                bytes,
+            });
+        }
+        bytes
+    }
+}
+
+impl ExpectedFile {
+    fn is(&self, reader: &FileReader) -> bool {
+        (self.file, self.content) == (reader.inode(), reader.content())
+    }
+}
+
+/// After a failure, the program's own read tries again and gets the error.
+fn fetch(reader: Arc<FileReader>) -> FetchedBytes {
+    let read = async move { reader.read_at(0, FILE_BYTES_MAX as usize).await.ok() };
+    let task = AbortOnDropHandle::new(tokio::spawn(eggs_trace::inherit(read)));
+    task.map(|joined| joined.ok().flatten()).boxed().shared()
+}
