@@ -96,6 +96,9 @@ JOBS = [
     ("rm -r", Jobs.remove),
     ("write samples", Jobs.write_samples),
     *cold_and_again("read samples", Jobs.read_samples),
+    ("tar x, lent", Jobs.unpack),
+    ("rm -r, lent", Jobs.remove),
+    ("write samples, lent", Jobs.write_samples),
     ("save model", Jobs.save),
     ("load model, cold", Jobs.load),
     ("load model by mmap, cold", Jobs.load_mapped),
@@ -122,6 +125,26 @@ def measure(prefix, work):
     return [after - earlier for after, earlier in zip(counters(prefix), before)]
 
 
+def sync_directories(top):
+    """`sync` never reaches a FUSE mount."""
+    for path, _, _ in os.walk(top):
+        descriptor = os.open(path, os.O_RDONLY)
+        os.fsync(descriptor)
+        os.close(descriptor)
+
+
+def measure_job(prefix, jobs, name, job):
+    """The jobs that change many names run once more in a lent directory, where the time includes a final fsync."""
+    if not name.endswith("lent"):
+        return measure(prefix, lambda: job(jobs))
+    lent = Jobs(jobs.top / "lent", jobs.archive, jobs.files)
+    if not lent.top.exists():
+        lent.top.mkdir()
+        if prefix == "eggs":
+            run(f"eggscli policy set /{jobs.top.name}/lent durability fsync")
+    return measure(prefix, lambda: (job(lent), sync_directories(lent.top)))
+
+
 def measure_rounds(mounts, packages, rounds, only):
     """Returns the medians of seconds, CPU seconds and flushes, by job and mount."""
     runs = defaultdict(lambda: defaultdict(list))
@@ -134,7 +157,7 @@ def measure_rounds(mounts, packages, rounds, only):
                 if name.endswith("cold"):
                     os.sync()
                     Path("/proc/sys/vm/drop_caches").write_text("3")
-                runs[name][prefix].append(measure(prefix, lambda: job(jobs)))
+                runs[name][prefix].append(measure_job(prefix, jobs, name, job))
                 print(f"{prefix}: {name}: {runs[name][prefix][-1][0]:.2f} s", file=sys.stderr)
             shutil.rmtree(jobs.top)
     return {

@@ -59,6 +59,7 @@ fn answer(
     let (id, change) = match request {
         ShardRequest::Query(query)
         | ShardRequest::QueryAny(query)
+        | ShardRequest::QueryLent { query, .. }
         | ShardRequest::QueryPlaced { query, .. } => {
             let context = QueryContext {
                 keys: &|_| Some(key()),

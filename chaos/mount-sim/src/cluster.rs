@@ -13,7 +13,7 @@ use eggs_proto::{
     Attributes, ClusterMap, ContentStamp, Cookie, ExtentBody, InodeId, LevelRange, MostFree, Name,
     Refusal, RequestId, ShardId, Time, decode, encode,
 };
-use eggs_shard::leader::{Fate, LeaderStep, PendingRequest, ShardLeader};
+use eggs_shard::leader::{Fate, LeaderStep, PendingRequest, QuerySender, ShardLeader, ShardView};
 use eggs_shard::{PrepareContext, QueryContext, ShardMachine, Shares, prepare, query};
 
 use crate::world::World;
@@ -21,7 +21,7 @@ use crate::world::World;
 pub(crate) const SHARD: ShardId = ShardId(0);
 /// The names that programs use.
 pub(crate) const NAMES: [&str; 2] = ["a", "b"];
-const NO_FAULT: &str = "a shard in memory has no fault";
+pub(crate) const NO_FAULT: &str = "a shard in memory has no fault";
 /// The log time at which a run starts.
 const START: Time = Time(1_000_000);
 
@@ -71,7 +71,7 @@ pub(crate) fn place(name: &str) -> EntryName {
 
 pub(crate) struct SimShard {
     pub store: MemoryStore,
-    leader: ShardLeader,
+    pub leader: ShardLeader,
     map: ClusterMap,
     /// Stands for time 0. Only differences count.
     origin: Instant,
@@ -96,13 +96,21 @@ impl SimShard {
         self.now = START.plus_ms(now_ms);
     }
 
-    fn instant(&self) -> Instant {
+    pub fn view(&self) -> ShardView<'_> {
+        ShardView {
+            shard: SHARD,
+            store: &self.store,
+            steady: self.now,
+        }
+    }
+
+    pub fn instant(&self) -> Instant {
         self.origin + Duration::from_millis(self.now.0 - START.0)
     }
 
-    fn apply(
+    pub fn apply(
         &mut self,
-        origin: PeerRole,
+        (origin, client): (PeerRole, u64),
         id: RequestId,
         change: ShardChange,
     ) -> Result<ShardReply, Refusal> {
@@ -117,7 +125,9 @@ impl SimShard {
             origin,
             now: self.now,
         };
-        let body = encode(&prepare(SHARD, &self.store, &context, change).expect(NO_FAULT)?);
+        let command = prepare(SHARD, &self.store, &context, change).expect(NO_FAULT)?;
+        let command = command.on_behalf_of(client, (SHARD, &self.store));
+        let body = encode(&command.expect(NO_FAULT));
         let header = CommandHeader::at(self.now, Some(id));
         let entry = Entry {
             commands: vec![Command { header, body }],
@@ -211,8 +221,7 @@ impl World {
         self.maybe_time_out(client)?;
         loop {
             self.dawdle().await;
-            let pending =
-                PendingRequest::change(SHARD, &self.shard.borrow().store, client, &change);
+            let pending = PendingRequest::change(self.shard.borrow().view(), client, &change);
             self.pass_leader(pending.expect(NO_FAULT), |_| ()).await;
             let reply = self.apply(PeerRole::Client, id, &change);
             self.dawdle().await;
@@ -234,9 +243,8 @@ impl World {
         self.maybe_time_out(client)?;
         self.dawdle().await;
         let pending = PendingRequest::query(
-            SHARD,
-            &self.shard.borrow().store,
-            PeerRole::Client,
+            self.shard.borrow().view(),
+            QuerySender::Peer(PeerRole::Client),
             &asked,
             None,
         );
@@ -324,7 +332,7 @@ impl World {
         change: &ShardChange,
     ) -> Result<ShardReply, Refusal> {
         let shard = &mut *self.shard.borrow_mut();
-        let reply = shard.apply(origin, id, change.clone());
+        let reply = shard.apply((origin, id.client), id, change.clone());
         if let Ok(reply) = &reply {
             for line in self.oracle.borrow_mut().observe(shard, change, reply) {
                 self.note(id.client, || format!("{}: {line}", change.kind()));
@@ -343,7 +351,7 @@ impl World {
     }
 }
 
-fn expected<T: TryFrom<ShardReply>>(reply: ShardReply) -> T {
+pub(crate) fn expected<T: TryFrom<ShardReply>>(reply: ShardReply) -> T {
     T::try_from(reply).unwrap_or_else(|_| panic!("the reply does not fit the request"))
 }
 

@@ -9,6 +9,8 @@
 
 mod cluster;
 mod kernel;
+#[cfg(test)]
+mod loans;
 mod mount;
 mod oracle;
 mod plan;

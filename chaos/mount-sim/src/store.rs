@@ -55,6 +55,7 @@ impl SimMount {
     async fn execute(&self, file: &mut FileState, step: &FileStep) -> SimResult<ContentStamp> {
         let stored = match step.clone() {
             FileStep::SaveDraft(fate) => self.save_draft(file, fate).await?,
+            FileStep::Publish => unreachable!("only the mounts of `loans.rs` borrow"),
             FileStep::RenewDraft(fate) => {
                 file.draft
                     .as_mut()

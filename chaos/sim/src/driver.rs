@@ -60,6 +60,16 @@ impl DriverShell {
                         None => DriverEvent::NotApplied,
                     }
                 }
+                DriverAction::Tell(request, outcome) => {
+                    self.sim.with(|world| {
+                        // The log has to come to the same outcome.
+                        if let Err(what) = world.see_outcome(request, &outcome) {
+                            world.violate(|| format!("cdc: {what}"));
+                        }
+                        world.tell(self.process, request, &outcome);
+                    });
+                    DriverEvent::Resumed
+                }
                 DriverAction::End(end) => return self.end(transaction, end),
             };
         }

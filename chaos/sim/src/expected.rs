@@ -113,7 +113,6 @@ pub const EXPECTED: &[&str] = &[
     "cdc died in UndeleteDirectory at ReviveDirectory",
     "cdc died in UndeleteDirectory at SettleMoved",
     "cdc died in UndeleteDirectory at SettleRemoved",
-    "cdc: CreateDirectory then LinkDirectory",
     "cdc: DetachDirectory then DetachDirectory",
     "cdc: DetachDirectory then ReleaseKeep",
     "cdc: DetachDirectory then SettleAttached",
@@ -166,7 +165,6 @@ pub const EXPECTED: &[&str] = &[
     "cdc: SettleMoved then ReleaseSet",
     "cdc: SettleMoved then RestoreDentry",
     "cdc: SettleMoved then SettleMoved",
-    "cdc: SettleRemoved then ReleaseRemoveDeleted",
     "cdc: SettleRemoved then ReleaseRemoveMoved",
     "cdc: UndeleteDirectory Done",
     "cdc: UndeleteDirectory Refused Exists",
@@ -448,6 +446,7 @@ pub const UNREACHABLE_CHANGES: &[(&str, &str)] = &[
         "nothing is ever damaged: fsck has tests of its own",
     ),
     ("RelinkExtent", "no state goes back: meta/shard/src/relink"),
+    ("Loan", "no client is a mount: chaos/mount-sim"),
     ("MarkDeleted", "no client speaks S3: chaos/model"),
     ("DiscardVersion", "no client speaks S3: chaos/model"),
     (

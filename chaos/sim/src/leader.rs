@@ -8,7 +8,8 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{LeaseRequest, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, ShardId};
 use eggs_shard::leader::{
-    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader,
+    Fate, LEASE_MAX, LeaderStep, PendingRequest, QuerySender, Reign, RequestTicket, ShardLeader,
+    ShardView,
 };
 
 use crate::group::{Known, Waiter};
@@ -70,7 +71,12 @@ impl World {
                 let answer = self.shard_query(to, shard, query, arrived.origin)?;
                 let (origin, reply) = (arrived.origin, answer.as_ref().ok());
                 let pending = self.decide_as_leader((to, shard), |_, _, store| {
-                    PendingRequest::query(shard, store, origin, query, reply)
+                    PendingRequest::query(
+                        view(shard, store),
+                        QuerySender::Peer(origin),
+                        query,
+                        reply,
+                    )
                 })?;
                 if let Some(pending) = pending {
                     return Ok(Err(pending));
@@ -78,6 +84,7 @@ impl World {
                 self.watch_recalled(arrived, query);
                 return Ok(Ok(answer?));
             }
+            ShardRequest::QueryLent { .. } => return Err(CallError::Malformed),
             ShardRequest::Lease(wanted) => return self.lease((to, shard), wanted).map(Ok),
             ShardRequest::AwaitRecall(poll) => {
                 self.require_majority(to, shard)?;
@@ -90,7 +97,7 @@ impl World {
             ShardRequest::ChangeFor { client, change, .. } => (*client, change),
         };
         let pending = self.decide_as_leader((to, shard), |_, _, store| {
-            PendingRequest::change(shard, store, client, change)
+            PendingRequest::change(view(shard, store), client, change)
         });
         pending.map(Err)
     }
@@ -174,9 +181,12 @@ impl World {
                 }
                 Err(error) => Err(error),
             },
-            (Ok(LeaderStep::Serve), ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_)) => {
-                Err(CallError::Malformed)
-            }
+            (
+                Ok(LeaderStep::Serve),
+                ShardRequest::Lease(_)
+                | ShardRequest::AwaitRecall(_)
+                | ShardRequest::QueryLent { .. },
+            ) => Err(CallError::Malformed),
             (Err(error), _) => Err(error),
         };
         self.finish(at, pending, Fate::Dropped);
@@ -211,7 +221,7 @@ impl World {
         let reply = self.decide_as_leader(at, |leader, now, store| {
             let until = now + LEASE_MAX;
             let reign = Reign { epoch, until };
-            leader.rules.grant(now, store, reign, wanted)
+            leader.rules.grant(now, view(shard, store), reign, wanted)
         });
         Ok(reply??)
     }
@@ -254,5 +264,15 @@ impl World {
             self.violate(|| format!("the leader of shard {shard} met a fault: {fault}"));
             CallError::NotHosted
         })
+    }
+}
+
+/// Only loans depend on the time here, and `chaos/mount-sim` simulates those.
+fn view(shard: ShardId, store: &MemoryStore) -> ShardView<'_> {
+    let steady = eggs_proto::Time(0);
+    ShardView {
+        shard,
+        store,
+        steady,
     }
 }

@@ -134,6 +134,7 @@ impl World {
                     ShardRequest::Query(_)
                     | ShardRequest::QueryAny(_)
                     | ShardRequest::QueryPlaced { .. }
+                    | ShardRequest::QueryLent { .. }
                     | ShardRequest::Lease(_)
                     | ShardRequest::AwaitRecall(_) => StepOutcome::Refused(Refusal::Unsupported),
                 }

@@ -15,7 +15,7 @@ use crate::config::ClientConfig;
 use crate::error::ClientError;
 use crate::health::ServiceHealth;
 use crate::leases::DirectoryLeases;
-use crate::namespace::{PolicyCache, StatisticsCache};
+use crate::namespace::{BorrowedDirectories, PolicyCache, StatisticsCache};
 use crate::path::PathStart;
 use crate::places::FilePlaces;
 use crate::read::{BufferPool, ReadLatency};
@@ -52,6 +52,7 @@ pub(crate) struct Inner {
     pub(crate) buffers: BufferPool,
     pub(crate) runtime: Handle,
     pub(crate) leases: DirectoryLeases,
+    pub(crate) borrowed: BorrowedDirectories,
     pub(crate) start: PathStart,
     /// Only of a restricted client.
     pub(crate) places: Option<FilePlaces>,
@@ -90,6 +91,7 @@ impl Client {
             buffers: BufferPool::default(),
             runtime: Handle::current(),
             leases: DirectoryLeases::new(),
+            borrowed: BorrowedDirectories::default(),
             start,
             places: config.credentials.identity().map(|_| FilePlaces::default()),
             replica_seed: rand::random(),

@@ -217,7 +217,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Unlink, req);
         let place = take!(entry_name(parent, name), reply);
         self.caller(req);
-        self.later(request, &[place.dir], |fs| async move {
+        self.at_once(request, &[], |fs| async move {
             answer_empty(reply, fs.unlink(place).await);
         });
     }
@@ -278,8 +278,7 @@ impl Filesystem for FuseAdapter {
             target,
             replace,
         };
-        let touched = [rename.source.dir, rename.target.dir];
-        self.later(request, &touched, |fs| async move {
+        self.at_once(request, &[], |fs| async move {
             answer_empty(reply, fs.rename(rename).await);
         });
     }
@@ -564,7 +563,9 @@ impl Filesystem for FuseAdapter {
     ) {
         let request = MountRequest::new(MountOperation::Fsyncdir, req);
         let inode = take!(inode(ino), reply);
-        self.at_once(request, &[inode], |_| async move { reply.ok() });
+        self.at_once(request, &[inode], |fs| async move {
+            answer_empty(reply, fs.loans.report(inode));
+        });
     }
 
     fn statfs(&self, req: &Request, ino: INodeNo, reply: ReplyStatfs) {

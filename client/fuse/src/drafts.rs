@@ -32,11 +32,11 @@ pub(crate) struct KeptDraft {
     _keeper: AbortOnDropHandle<()>,
 }
 
-/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft needs it.
+/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or loan needs it.
 #[derive(Default)]
 pub(crate) struct RecallListeners(Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>);
 
-type RecallListener = AbortOnDropHandle<()>;
+pub(crate) type RecallListener = AbortOnDropHandle<()>;
 
 impl KeptDraft {
     pub(crate) async fn saved(&self) -> SavedDraft {
@@ -84,7 +84,7 @@ impl FileSystem {
         }
     }
 
-    fn listen(self: &Arc<Self>, shard: ShardId, owner: u64) -> Arc<RecallListener> {
+    pub(crate) fn listen(self: &Arc<Self>, shard: ShardId, owner: u64) -> Arc<RecallListener> {
         let mut listeners = self.recalls.0.lock();
         listeners.retain(|_, listener| listener.strong_count() > 0);
         if let Some(listener) = listeners.get(&(shard, owner)).and_then(Weak::upgrade) {
@@ -105,6 +105,7 @@ impl FileSystem {
                 Ok(recall) => {
                     self.read_kernel_queue().await;
                     self.gates.all().wait().await;
+                    self.loans.recall(shard).await;
                     answered = recall;
                 }
                 Err(error) => {

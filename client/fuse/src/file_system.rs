@@ -12,6 +12,7 @@ use crate::drafts::RecallListeners;
 use crate::groups::InheritedGroups;
 use crate::handles::HandleTable;
 use crate::kernel_queue::KernelQueue;
+use crate::loans::MountLoans;
 use crate::lookup_cache::LookupCache;
 use crate::names::NameTable;
 use crate::open_files::OpenFiles;
@@ -37,6 +38,7 @@ pub struct FileSystem {
     pub(crate) groups: InheritedGroups,
     pub(crate) handles: HandleTable,
     pub(crate) locks: MountLocks,
+    pub(crate) loans: MountLoans,
     pub(crate) gates: PublishBarrier,
     pub(crate) recalls: RecallListeners,
     pub(crate) recent: LookupCache,
@@ -64,6 +66,7 @@ impl FileSystem {
             names: Mutex::default(),
             groups: InheritedGroups::default(),
             handles: HandleTable::default(),
+            loans: MountLoans::default(),
             gates: PublishBarrier::default(),
             recalls: RecallListeners::default(),
             recent: LookupCache::default(),

@@ -26,6 +26,7 @@ mod groups;
 mod handles;
 mod interrupts;
 mod kernel_queue;
+mod loans;
 mod lookup_cache;
 pub mod mount;
 pub mod mount_metrics;

@@ -14,6 +14,8 @@ metric_table! {
             "Requests to the cluster that failed. Answers such as 'no such file' do not count";
         lost_files: Counter = "eggs_mount_lost_files_total",
             "Files that could not be stored after programs had closed them";
+        lost_changes: Counter = "eggs_mount_lost_changes_total",
+            "Changes in directories with `durability fsync` that the cluster has not stored";
         set_aside: Counter = "eggs_mount_set_aside_files_total",
             "Files whose writers did not finish, and that are kept as old versions";
         requests: HistogramBy = "eggs_mount_request_seconds", "Time to answer a request of the kernel, by operation";
@@ -42,6 +44,13 @@ pub(crate) fn count_failure() {
 pub(crate) fn count_lost_file() {
     if let Some(metrics) = METRICS.get() {
         metrics.lost_files.inc();
+    }
+}
+
+/// A borrowed directory has lost its last changes.
+pub(crate) fn count_lost_changes(changes: usize) {
+    if let Some(metrics) = METRICS.get() {
+        metrics.lost_changes.inc_by(changes as u64);
     }
 }
 

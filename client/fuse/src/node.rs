@@ -19,6 +19,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::content::FileContent;
 use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
+use crate::ops::LentFile;
 use crate::publish_barrier::PublishGate;
 use crate::xattrs::Xattrs;
 
@@ -53,6 +54,8 @@ pub(crate) struct NodeView {
     pub(crate) writers: u32,
     /// The number of handles that read through the kernel's page cache.
     pub(crate) readers: u32,
+    /// Whether the file is closed, and waits for a batch of its directory's loan.
+    pub(crate) is_queued: bool,
 }
 
 /// All that the mount knows about an open file.
@@ -70,6 +73,8 @@ pub(crate) struct FileState {
     pub(crate) xattrs: Xattrs,
     /// Whether a new file has reserved its own name.
     pub(crate) is_exclusive: bool,
+    /// Set while a new file relies on the loan of its directory.
+    pub(crate) lent: Option<LentFile>,
     /// The thread that has created or truncated it; 0 if the mount cannot see it.
     pub(crate) began_by: u32,
     /// When the last write came, if it had the largest size. The kernel splits larger ones.
@@ -142,6 +147,7 @@ impl FileState {
             mtime: None,
             xattrs: Xattrs::new(),
             is_exclusive: false,
+            lent: None,
             began_by: 0,
             split_write: None,
             stores_soon: false,

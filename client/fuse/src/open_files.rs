@@ -140,6 +140,13 @@ impl OpenFiles {
         seen.collect()
     }
 
+    /// The nodes of these files.
+    pub(crate) fn new_nodes(&self, dir: InodeId) -> Vec<Arc<FileNode>> {
+        let tables = self.0.lock();
+        let files = tables.new_files.get(&dir).into_iter().flatten();
+        files.map(|(_, node)| node.clone()).collect()
+    }
+
     /// When the newest of them was created.
     pub(crate) fn last_creation(&self, dir: InodeId) -> Option<FileTime> {
         let tables = self.0.lock();

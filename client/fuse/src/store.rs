@@ -85,6 +85,10 @@ impl FileSystem {
             file.place = place;
         }
         while let Some(step) = next {
+            if step != FileStep::Publish {
+                self.leave_loan(&mut file).await;
+                self.loans.drain(file.place.dir).await;
+            }
             let executed = self.execute(node, &mut file, &step, &mut turn).await;
             let (outcome, errno) = judge(executed, &step, file.draft.is_some());
             tracing::trace!(file = %file.attributes.inode, ?step, ?outcome, "step");
@@ -138,6 +142,7 @@ impl FileSystem {
         };
         let stored = match *step {
             FileStep::SaveDraft(fate) => return self.save_draft(node, file, fate).await,
+            FileStep::Publish => return Ok(self.publish(node, file).await?),
             FileStep::RenewDraft(fate) => {
                 file.draft.as_ref().ok_or(Errno::IO)?.renew(fate).await?;
                 return Ok(file.attributes.content());
@@ -421,7 +426,7 @@ fn judge(
     }
 }
 
-const fn new_attributes(of: &Attributes) -> NewAttributes {
+pub(crate) const fn new_attributes(of: &Attributes) -> NewAttributes {
     NewAttributes {
         mode: of.mode,
         uid: of.uid,

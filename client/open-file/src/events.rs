@@ -176,6 +176,21 @@ impl OpenFile {
             } else {
                 CloseKind::InPeace
             });
+            if !self.is_deferred {
+                self.store();
+            }
+        }
+    }
+
+    /// The new file is in a borrowed directory, where its name is free. A `close` stores nothing.
+    pub fn defer(&mut self) {
+        self.is_deferred = true;
+    }
+
+    /// The file does without the loan. What a `close` would have stored is stored now.
+    pub fn stop_deferring(&mut self) {
+        let was_closed = (self.replacement.as_ref()).is_some_and(|new| new.closed.is_some());
+        if std::mem::take(&mut self.is_deferred) && was_closed {
             self.store();
         }
     }

@@ -7,7 +7,8 @@
 //! simulator are such shells. `docs/design/life-of-a-file.md` has a diagram.
 //!
 //! **Invariant:** when the steps of a `close` by a writer or of an `fsync` have succeeded, all that
-//! was written before is in the file, in a draft or in an old version.
+//! was written before is in the file, in a draft or in an old version. Only a deferred file,
+//! which is in a borrowed directory, has no steps at its `close`.
 //!
 //! **Invariant:** a replacement is shown only after its last writer is released, or because a
 //! program has renamed, linked, locked, unlocked or appended to the file.
@@ -18,6 +19,7 @@
 mod access;
 mod changes;
 mod events;
+mod loan;
 mod locks;
 mod open_file;
 mod replacement;
@@ -28,6 +30,7 @@ mod tests;
 pub use access::{WriteAccess, WriteMode};
 pub use changes::{ByteSource, ChangedBytes};
 pub use events::{DescriptorClose, TableOwner, WritePosition};
+pub use loan::{ChangeNumber, DirectoryLoan, LOAN_RENEWAL};
 pub use locks::{FileLocks, HeldLock, LockRequest};
 pub use open_file::{NewFile, OpenFile};
 pub use steps::{FileStep, StepOutcome};

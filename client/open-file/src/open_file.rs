@@ -19,6 +19,8 @@ pub struct OpenFile {
     pub(crate) naming: FileNaming,
     /// Whether a new file may not join another one with its name.
     pub(crate) needs_free_name: bool,
+    /// Whether a new file is first stored after its last close, with a batch of a loan.
+    pub(crate) is_deferred: bool,
     /// `None` until a new file is first stored, and after an empty draft was set aside.
     pub(crate) base: Option<ContentStamp>,
     /// The changes since the base was stored. `None` if there is nothing to store.
@@ -100,6 +102,7 @@ impl OpenFile {
         Self {
             naming: FileNaming::Shown,
             needs_free_name: false,
+            is_deferred: false,
             base: Some(content),
             unsaved: None,
             appended: false,

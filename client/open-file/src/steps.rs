@@ -21,6 +21,8 @@ pub enum FileStep {
     /// Save the content as a draft, with this fate at its deadline. It is for the name if
     /// [`OpenFile::is_new`], and for the file otherwise.
     SaveDraft(DraftFate),
+    /// Queue the content under its name in the borrowed directory, and wait for its batch.
+    Publish,
     /// Tell the shard another fate for the deadline of the draft.
     RenewDraft(DraftFate),
     /// End the draft. The base is then the inode in the reply.
@@ -85,6 +87,11 @@ impl OpenFile {
             StepOutcome::Done(content) => {
                 self.succeed(step, content);
                 return true;
+            }
+            // Later changes are lost with it, so it must not appear. It is kept for `undelete`.
+            _ if *step == FileStep::Publish => {
+                (self.is_deferred, self.goal) = (false, StoreGoal::SetAside);
+                return false;
             }
             StepOutcome::Outdated if self.is_new() => None, // the name is free again
             StepOutcome::Outdated => Some(WriteConflict::Outdated),
@@ -166,7 +173,9 @@ impl OpenFile {
         let growth = growth.filter(|range| range.end - range.start <= limit);
         let is_unchanged = self.base.is_some() && base == 0 && self.size() == 0;
         let fate = self.fate_at_deadline();
+        let is_released = self.handles.is_empty() && self.goal == StoreGoal::Shown;
         match (self.draft, growth) {
+            (None, _) if self.is_deferred && is_released => FileStep::Publish,
             (Some(_), Some(range)) => FileStep::Append(range, Some(fate)),
             (Some(_), None) => FileStep::ReplaceDraft(fate),
             (None, _) if is_unchanged && !self.is_new() => FileStep::Touch,
@@ -197,8 +206,8 @@ impl OpenFile {
                 self.draft = Some(fate);
             }
             FileStep::RenewDraft(fate) => self.draft = Some(fate),
-            FileStep::EndDraft(DraftFate::Show) => {
-                (self.draft, self.naming) = (None, FileNaming::Shown);
+            FileStep::EndDraft(DraftFate::Show) | FileStep::Publish => {
+                (self.draft, self.naming, self.is_deferred) = (None, FileNaming::Shown, false);
                 self.committed(content);
                 self.end_replacement();
             }

@@ -63,9 +63,10 @@ impl ShardRequest {
     /// The name of the query or change.
     pub const fn kind(&self) -> &'static str {
         match self {
-            Self::Query(query) | Self::QueryAny(query) | Self::QueryPlaced { query, .. } => {
-                query.kind()
-            }
+            Self::Query(query)
+            | Self::QueryAny(query)
+            | Self::QueryPlaced { query, .. }
+            | Self::QueryLent { query, .. } => query.kind(),
             Self::Change { change, .. }
             | Self::ChangeFor { change, .. }
             | Self::ChangePlaced { change, .. } => change.kind(),

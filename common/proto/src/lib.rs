@@ -81,8 +81,8 @@ pub use most_free::MostFree;
 pub use name::{BadName, Name, NameHash};
 pub use ownership::{DirectoryUse, Ownership};
 pub use policy::{
-    AgePolicy, BadPolicy, ClassPolicy, EditPolicy, ExtentPlan, ExtentPolicy, ExtentRow,
-    InlinePolicy, Policy, PolicyKind, PolicySet, SnapshotPolicy, StripePolicy,
+    AgePolicy, BadPolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPlan, ExtentPolicy,
+    ExtentRow, InlinePolicy, Policy, PolicyKind, PolicySet, SnapshotPolicy, StripePolicy,
 };
 pub use quota::{QUOTAS_MAX, Quota, QuotaCharge, QuotaLimits, QuotaUse};
 pub use refusal::{

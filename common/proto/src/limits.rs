@@ -39,6 +39,10 @@ pub const DRAFT_MS: u64 = 15_000;
 pub const DRAFT_RENEW_MS: u64 = 3_000;
 /// Most drafts of one directory or file.
 pub const DRAFTS_MAX: usize = 65_536;
+/// How long other clients wait for the holder of a loan after its last batch, in milliseconds.
+pub const LOAN_MS: u64 = 8_000;
+/// Most changes in one batch of a loan.
+pub const LOAN_CHANGES_MAX: usize = 64;
 /// How long a request waits for the owner of a draft, in milliseconds.
 pub const RECALL_MS: u64 = 2_000;
 /// How long the leader keeps an `AwaitRecall` without a recall, in milliseconds.

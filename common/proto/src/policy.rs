@@ -39,6 +39,7 @@ impl SnapshotPolicy {
             | Policy::Stripe(_)
             | Policy::Inline(_)
             | Policy::Edit(_)
+            | Policy::Durability(_)
             | Policy::Age(_) => None,
         })
     }
@@ -111,6 +112,15 @@ pub enum EditPolicy {
     On,
 }
 
+/// When FUSE mounts make new files and changes of names durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DurabilityPolicy {
+    /// Before `close`, `unlink` or `rename` returns.
+    Close,
+    /// A moment later, and before `fsync` returns. A mount borrows the directory for that (ADR 83).
+    Fsync,
+}
+
 /// The kinds of policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum PolicyKind {
@@ -128,6 +138,8 @@ pub enum PolicyKind {
     Age,
     /// [`EditPolicy`]
     Edit,
+    /// [`DurabilityPolicy`]
+    Durability,
 }
 
 /// One policy.
@@ -147,6 +159,8 @@ pub enum Policy {
     Age(AgePolicy),
     /// Changes of published files.
     Edit(EditPolicy),
+    /// When changes are durable.
+    Durability(DurabilityPolicy),
 }
 
 impl PolicyKind {
@@ -158,7 +172,12 @@ impl PolicyKind {
     /// The feature that this kind needs. `None` if all versions know it.
     pub const fn feature(self) -> Option<crate::Feature> {
         match self {
-            Self::Snapshot | Self::Extent | Self::Class | Self::Stripe | Self::Inline => None,
+            Self::Snapshot
+            | Self::Extent
+            | Self::Class
+            | Self::Stripe
+            | Self::Inline
+            | Self::Durability => None,
             Self::Age => Some(crate::Feature::AGEING),
             Self::Edit => Some(crate::Feature::EDIT_POLICY),
         }
@@ -190,13 +209,18 @@ impl Policy {
             Self::Inline(_) => PolicyKind::Inline,
             Self::Age(_) => PolicyKind::Age,
             Self::Edit(_) => PolicyKind::Edit,
+            Self::Durability(_) => PolicyKind::Durability,
         }
     }
 
     /// Checks the policy against all limits.
     pub fn validate(&self) -> Result<(), BadPolicy> {
         match self {
-            Self::Snapshot(_) | Self::Class(_) | Self::Age(_) | Self::Edit(_) => Ok(()),
+            Self::Snapshot(_)
+            | Self::Class(_)
+            | Self::Age(_)
+            | Self::Edit(_)
+            | Self::Durability(_) => Ok(()),
             Self::Extent(policy) => policy.validate(),
             Self::Stripe(policy) => within(u64::from(policy.stripe_bytes), 4096, EXTENT_BYTES_MAX),
             Self::Inline(policy) => within(
@@ -254,6 +278,8 @@ pub struct PolicySet {
     pub age: AgePolicy,
     /// Changes of published files.
     pub edit: EditPolicy,
+    /// When changes are durable.
+    pub durability: DurabilityPolicy,
 }
 
 /// How to store an extent.
@@ -297,13 +323,14 @@ impl Default for PolicySet {
             },
             age: AgePolicy { hdd_after_ms: None },
             edit: EditPolicy::Append,
+            durability: DurabilityPolicy::Close,
         }
     }
 }
 
 impl PolicySet {
     /// One policy of each kind.
-    pub fn all(&self) -> [Policy; 7] {
+    pub fn all(&self) -> [Policy; 8] {
         [
             Policy::Snapshot(self.snapshot),
             Policy::Extent(self.extent.clone()),
@@ -312,6 +339,7 @@ impl PolicySet {
             Policy::Inline(self.inline),
             Policy::Age(self.age),
             Policy::Edit(self.edit),
+            Policy::Durability(self.durability),
         ]
     }
 
@@ -325,6 +353,7 @@ impl PolicySet {
             Policy::Inline(policy) => self.inline = policy,
             Policy::Age(policy) => self.age = policy,
             Policy::Edit(policy) => self.edit = policy,
+            Policy::Durability(policy) => self.durability = policy,
         }
     }
 

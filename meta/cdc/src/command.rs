@@ -21,7 +21,8 @@ pub enum CdcCommand {
     StepDone {
         /// The transaction.
         transaction: TransactionId,
-        /// The number of the step. A report for any other than the current step is ignored.
+        /// The number of the step. A report for another than the current step is ignored, unless
+        /// [`step_at`](crate::step_at) knows it.
         serial: u32,
         /// The shard's reply.
         outcome: StepOutcome,

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{ClockReading, CommandHeader, Fault, StoreRead};
-use eggs_proto::shard::ShardCall;
+use eggs_proto::shard::{LinkDirectory, ShardCall, ShardChange};
 use eggs_proto::{Refusal, RequestId, Time, TransactionId};
 
-use crate::next::{locked_delay_ms, next_step};
+use crate::next::{locked_delay_ms, next_step, step_at};
 use crate::{
     CdcAnswer, CdcCommand, LOCK_WAIT_MS, NextStep, StepOutcome, TransactionOutcome, views,
 };
@@ -61,6 +61,8 @@ pub enum DriverAction {
     /// Propose a command: [`DriverEvent::Applied`] or [`DriverEvent::NotApplied`]. A server that no
     /// longer leads drops the driver instead.
     Propose(CommandHeader, CdcCommand),
+    /// Send this outcome to the clients that wait for the request: [`DriverEvent::Resumed`].
+    Tell(RequestId, TransactionOutcome),
     /// Drop the driver.
     End(DriverEnd),
 }
@@ -145,8 +147,8 @@ impl TransactionDriver {
         match event {
             DriverEvent::Resumed => {}
             DriverEvent::Answered(outcome) => {
-                if let Some(pause) = self.take_outcome(outcome, clocks) {
-                    return Ok(DriverAction::Pause(pause));
+                if let Some(action) = self.take_outcome(outcome, clocks, store)? {
+                    return Ok(action);
                 }
             }
             DriverEvent::NotAnswered => {
@@ -194,12 +196,31 @@ impl TransactionDriver {
         })
     }
 
-    /// Reports the result of a step next. Returns a pause if the step waits for a locked name.
-    fn take_outcome(&mut self, outcome: StepOutcome, clocks: DriverClocks) -> Option<Duration> {
+    /// Reports the result of a step next, unless the log need not have it. Returns what comes before
+    /// that.
+    fn take_outcome(
+        &mut self,
+        outcome: StepOutcome,
+        clocks: DriverClocks,
+        store: &dyn StoreRead,
+    ) -> Result<Option<DriverAction>, Fault> {
         let DriverTask::Send(step) = &self.task else {
-            return None;
+            return Ok(None);
         };
-        let (mut pause, mut not_before) = (None, Time(0));
+        let (mut first, mut not_before) = (None, Time(0));
+        if outcome == StepOutcome::Done {
+            if let Some(next) = step_at(store, self.transaction, step.serial.saturating_add(1))? {
+                (self.task, self.send_pause) = (DriverTask::Send(next), SEND_PAUSE_MIN);
+                return Ok(None);
+            }
+            // The link is the commit point of a new directory, and its last step.
+            if let ShardChange::LinkDirectory(LinkDirectory { dir, .. }) = step.change {
+                first = Some(DriverAction::Tell(
+                    step.request,
+                    TransactionOutcome::Made { dir },
+                ));
+            }
+        }
         match (&outcome, step.patient_until) {
             (StepOutcome::Refused(Refusal::Locked), Some(until)) => {
                 let since = *self.lock_wait.since.get_or_insert(clocks.monotonic);
@@ -209,7 +230,9 @@ impl TransactionDriver {
                 } else {
                     let attempts = self.lock_wait.attempts;
                     self.lock_wait.attempts = attempts.saturating_add(1);
-                    pause = Some(Duration::from_millis(locked_delay_ms(attempts)));
+                    first = Some(DriverAction::Pause(Duration::from_millis(locked_delay_ms(
+                        attempts,
+                    ))));
                 }
             }
             (_, _) => self.lock_wait = LockWait::default(),
@@ -220,7 +243,7 @@ impl TransactionDriver {
             outcome,
         };
         self.task = DriverTask::Report { done, not_before };
-        pause
+        Ok(first)
     }
 
     /// Takes the reply to a report. Returns `None` if the transaction continues.

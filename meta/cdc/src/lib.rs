@@ -6,6 +6,9 @@
 //! entry moves the transaction on. [`TransactionDriver`] decides this order, and
 //! [`DrivenTransactions`] which transactions need a driver.
 //!
+//! Where the next step depends only on a success, the leader sends it at once, and reports only that
+//! one. A new leader repeats both steps, and gets the same replies.
+//!
 //! The state holds everything about a transaction. So a new leader continues where the old one
 //! stopped.
 //!
@@ -26,8 +29,8 @@
 //! no ancestor of its new parent. Check and move are one log entry.
 //!
 //! **Invariant:** the leader sends a step with the same request id until it gets a definite reply.
-//! `Locked` is a definite reply, and the next attempt gets a new request id. That id is in the log
-//! before any leader sends it.
+//! `Locked` is a definite reply, and the next attempt gets a new request id. That id follows from
+//! the log and from the shards' earlier replies, which they remember.
 //!
 //! So when a transaction ends, its shards have answered and remember each of its requests. A late
 //! copy has no effect.
@@ -65,7 +68,7 @@ pub use driver::{DriverAction, DriverClocks, DriverEnd, DriverEvent, Transaction
 pub use invariants::{audit, check};
 pub use keys::CDC_TABLES;
 pub use machine::CdcMachine;
-pub use next::{NextStep, next_step, pending};
+pub use next::{NextStep, next_step, pending, step_at};
 pub use views::{StuckTransaction, parent_of, parents, recorded, status, stuck};
 
 /// How long a transaction waits for a locked name, in milliseconds of steady time.

@@ -60,7 +60,7 @@ fn step_done(
     let Some(mut transaction) = state::load(store, id)? else {
         return Ok(CdcAnswer::Ignored);
     };
-    if transaction.serial != serial && !planted(Bug::StaleReportApplied) {
+    if !transaction.skip_to(serial) && !planted(Bug::StaleReportApplied) {
         return Ok(CdcAnswer::Ignored);
     }
     if transaction.step.is_decided()

@@ -107,6 +107,17 @@ pub fn next_step(store: &dyn StoreRead, id: TransactionId) -> Result<Option<Next
     transaction.map(|t| step_of(id, &t)).transpose()
 }
 
+/// The step with this number, if it is the current one, or follows its success without a report.
+pub fn step_at(
+    store: &dyn StoreRead,
+    id: TransactionId,
+    serial: u32,
+) -> Result<Option<NextStep>, Fault> {
+    let transaction = state::load(store, id)?;
+    let reached = transaction.and_then(|mut it| it.skip_to(serial).then_some(it));
+    reached.map(|it| step_of(id, &it)).transpose()
+}
+
 fn step_of(id: TransactionId, transaction: &Transaction) -> Result<NextStep, Fault> {
     let (shard, change) = change(id, transaction).ok_or_else(|| {
         Fault::Damaged(format!(

@@ -120,6 +120,22 @@ impl Stored for Transaction {
 }
 
 impl Transaction {
+    /// Goes on to the step with this number, if only the success of the current step lies between
+    /// them, and the log need not have that. Returns true if the transaction is at that step.
+    pub(crate) fn skip_to(&mut self, serial: u32) -> bool {
+        let next = match (self.step, &self.operation) {
+            (TransactionStep::Create { dir }, _) => Some(TransactionStep::Link { dir }),
+            (TransactionStep::SettleRemoved { .. }, CdcOperation::RemoveDirectory { .. }) => {
+                Some(TransactionStep::ReleaseDeleted)
+            }
+            (_, _) => None,
+        };
+        if let Some(next) = next.filter(|_| self.serial.checked_add(1) == Some(serial)) {
+            (self.step, self.serial) = (next, serial);
+        }
+        self.serial == serial
+    }
+
     /// The name that the file or directory has so far, if any.
     pub fn source_entry(&self) -> Option<&EntryName> {
         match &self.operation {

@@ -78,6 +78,11 @@ impl AuditedChange {
                 | PublishTarget::Version { dir, name, .. } => named("write", *dir, &[name]),
             },
             C::CreateFile(file) => named("write", file.dir, &[&file.name]),
+            C::Loan(batch) => {
+                let names = batch.changes.iter().flat_map(|change| change.names());
+                let names: Vec<_> = names.map(|(name, _)| name).collect();
+                named("batch", batch.dir, &names).filter(|_| !names.is_empty())
+            }
             C::Symlink(link) => named("symlink", link.dir, &[&link.name]),
             C::Unlink(file) => named("unlink", file.dir, &[&file.name]),
             C::AddName(link) => named("link", link.dir, &[&link.source, &link.name]),

@@ -63,6 +63,10 @@ pub enum LeaderDecision {
     ProvedAll(Vec<Vec<CheckedProof>>),
     /// Decisions for the repair of blocks.
     Healing(HealingServices),
+    /// One decision for each change of a batch.
+    Each(Vec<LeaderDecision>),
+    /// Another decision, for a change on behalf of the client that has borrowed its directory.
+    ForHolder(u64, Box<LeaderDecision>),
     /// Another decision, and a row in a table that older programs do not know.
     #[cfg(feature = "next-level")]
     Marked(Box<LeaderDecision>),
@@ -79,6 +83,7 @@ variants! {
     Erased(Vec<BlockFacts>)
     Started(FirstServices)
     Healing(HealingServices)
+    Each(Vec<LeaderDecision>)
 }
 
 /// Only a published file with proofs needs a decision.

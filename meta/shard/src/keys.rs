@@ -24,6 +24,7 @@
 //! | references_dirty | file of another shard, reference | the same, to be reported |
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
 //! | drafts | directory or file | [`DraftList`](crate::state::DraftList) |
+//! | loans | directory | [`LoanRecord`](crate::state::LoanRecord) |
 //! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
 //! | names | directory, 0, name, and `/` for a directory | empty |
 //! | names | directory, 1, name, 0, created | empty |
@@ -75,6 +76,8 @@ pub const DRAFTS: Table = Table(33);
 pub const FORWARDS: Table = Table(34);
 /// Index of dentries and snapshots in the order of their names.
 pub const NAMES: Table = Table(35);
+/// Loans of directories.
+pub const LOANS: Table = Table(36);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -103,6 +106,7 @@ pub const TABLES: &[TableSpec] = &[
     spec(DRAFTS, "drafts"),
     spec(FORWARDS, "forwards"),
     spec(NAMES, "names"),
+    spec(LOANS, "loans"),
     #[cfg(feature = "next-level")]
     spec(NEXT_LEVEL, "next_level"),
 ];

@@ -26,6 +26,7 @@ mod holder;
 pub mod invariants;
 pub mod keys;
 pub mod leader;
+mod loans;
 mod machine;
 mod operation;
 mod ops;

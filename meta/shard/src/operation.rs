@@ -79,15 +79,12 @@ macro_rules! dispatch {
             })
         }
 
-        /// Applies one command.
-        pub(crate) fn apply(state: &mut ShardState<'_>, command: ShardCommand) -> OpReply {
-            let ShardCommand { change, origin, decision } = command;
-            check_origin(&change, origin)?;
-            #[cfg(feature = "next-level")]
-            let decision = crate::state::next_level::unmark(state, decision);
-            if let LeaderDecision::Refused(refusal) = decision {
-                return Err(refusal.into());
-            }
+        /// The part of each replica.
+        pub(crate) fn perform(
+            state: &mut ShardState<'_>,
+            change: ShardChange,
+            decision: LeaderDecision,
+        ) -> OpReply {
             Ok(match change {
                 $(ShardChange::$kind(request) => request.apply(state, decision.try_into()?)?.into(),)*
             })
@@ -96,6 +93,22 @@ macro_rules! dispatch {
 }
 
 shard_changes!(dispatch);
+
+/// Applies one command.
+pub(crate) fn apply(state: &mut ShardState<'_>, command: ShardCommand) -> OpReply {
+    check_origin(&command.change, command.origin)?;
+    let (holder, decision) = match command.decision {
+        LeaderDecision::ForHolder(holder, decision) => (Some(holder), *decision),
+        decision => (None, decision),
+    };
+    #[cfg(feature = "next-level")]
+    let decision = crate::state::next_level::unmark(state, decision);
+    state.respect_loan(&command.change, holder)?;
+    if let LeaderDecision::Refused(refusal) = decision {
+        return Err(refusal.into());
+    }
+    perform(state, command.change, decision)
+}
 
 const fn caller<T: Operation>(_: &T) -> PeerRole {
     T::CALLER

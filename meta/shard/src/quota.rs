@@ -10,7 +10,7 @@ use eggs_proto::shard::{
     AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, DiscardVersion, DraftTerms,
     LastContent, Publish, PublishTarget, Replace, ShardChange as C, UndeleteFile,
 };
-use eggs_proto::{InodeId, Name, QuotaCharge, ShardId};
+use eggs_proto::{InodeId, LOAN_CHANGES_MAX, Name, QuotaCharge, ShardId};
 
 use crate::records::InodeRecord;
 use crate::result::split;
@@ -54,6 +54,17 @@ pub fn quota_charge(
             }
         }
         C::Commit(commit) => return read.committed(commit),
+        C::Loan(batch) => {
+            let mut sum = QuotaCharge::default();
+            for change in batch.changes.iter().take(LOAN_CHANGES_MAX).cloned() {
+                let charge = quota_charge(shard, store, &change.into_request(batch.dir))?;
+                let (_, charge) = charge.unwrap_or((batch.dir, QuotaCharge::default()));
+                sum.bytes += charge.bytes;
+                sum.files += charge.files;
+                sum.old_bytes += charge.old_bytes;
+            }
+            return Ok((!sum.is_empty()).then_some((batch.dir, sum)));
+        }
         C::SaveDraft(save) => {
             let bytes = read.completed_bytes(save.content.file, &save.content.last)?;
             read.drafted(&save.terms, bytes)?

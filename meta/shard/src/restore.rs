@@ -73,6 +73,9 @@ fn each_key(
 /// Restores one row.
 pub(crate) fn take(now: Time, row: RestoredRow<'_>, put: &mut PutRow<'_>) -> Result<(), Fault> {
     let RestoredRow { table, key, value } = row;
+    if table == keys::LOANS {
+        return Ok(()); // a holder must not continue on an older state
+    }
     if table == keys::TREE_DIRTY || table == keys::TREE_WANTED {
         put(table, key, &to_bytes(&TreeDirty(now)));
         return Ok(());

@@ -99,6 +99,7 @@ pub fn lock_demand(
         | C::MarkBlocks(_)
         | C::RelinkExtent(_)
         | C::DiscardUnnamed(_)
+        | C::Loan(_)
         | C::MarkDeleted(_)
         | C::DiscardVersion(_) => None,
     };

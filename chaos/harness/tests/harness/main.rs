@@ -25,6 +25,7 @@ mod identities;
 mod large;
 mod leases;
 mod leaves_nothing;
+mod lent_directories;
 mod lost_quorum;
 mod monitoring;
 mod mount_checks;

@@ -61,6 +61,7 @@ impl Act {
             }),
             PolicyKind::Age => Policy::Age(PolicySet::default().age),
             PolicyKind::Edit => Policy::Edit(PolicySet::default().edit),
+            PolicyKind::Durability => Policy::Durability(PolicySet::default().durability),
             PolicyKind::Inline => Policy::Inline(InlinePolicy {
                 inline_bytes_max: if fails {
                     u32::MAX

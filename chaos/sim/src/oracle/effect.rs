@@ -255,6 +255,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::SettleReferences(_)
         | C::FinishHeal { .. } => OnNames::Nothing,
         C::Repair(_) => return Err("nobody repairs anything here".into()),
+        C::Loan(_) => return Err("no simulated client borrows directories".into()),
         C::MarkDeleted(_) | C::DiscardVersion(_) => {
             return Err("no simulated client has versioned buckets".into());
         }
@@ -330,6 +331,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::Undelete { .. }
         | C::MarkDeleted(_)
         | C::DiscardVersion(_)
+        | C::Loan(_)
         | C::ReviveDirectory { .. }
         | C::LockVersion { .. }
         | C::RestoreDentry { .. }

@@ -233,6 +233,7 @@ impl World {
             | Policy::Stripe(_)
             | Policy::Inline(_)
             | Policy::Edit(_)
+            | Policy::Durability(_)
             | Policy::Age(_) => {}
         }
         let key: (InodeId, PolicyKind) = (dir, policy.kind());

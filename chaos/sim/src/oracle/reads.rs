@@ -234,7 +234,7 @@ impl World {
             return Ok(());
         };
         let first = (dir, PolicyKind::Snapshot);
-        let last = (dir, PolicyKind::Edit);
+        let last = (dir, PolicyKind::Durability);
         let expected = self.oracle.policies.range(first..=last);
         if expected.map(|(_, policy)| policy).eq(&info.policies) {
             return Ok(());

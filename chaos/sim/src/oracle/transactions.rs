@@ -221,7 +221,7 @@ impl World {
         self.see_outcome(request, outcome)
     }
 
-    fn see_outcome(
+    pub(crate) fn see_outcome(
         &mut self,
         request: RequestId,
         outcome: &TransactionOutcome,
@@ -304,6 +304,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::Undelete { .. }
         | ShardChange::MarkDeleted(_)
         | ShardChange::DiscardVersion(_)
+        | ShardChange::Loan(_)
         | ShardChange::Reserve { .. }
         | ShardChange::ReserveName { .. }
         | ShardChange::SetXattr { .. }

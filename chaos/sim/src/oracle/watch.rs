@@ -31,8 +31,15 @@ impl World {
             snapshot: None,
         };
         match &proposal.known {
-            Known::Cdc(CdcCommand::StepDone { transaction, .. }) => {
-                before.step = next_step(&group.state, *transaction).ok().flatten();
+            Known::Cdc(CdcCommand::StepDone {
+                transaction,
+                serial,
+                ..
+            }) => {
+                let reported = eggs_cdc::step_at(&group.state, *transaction, *serial)
+                    .ok()
+                    .flatten();
+                before.step = reported.or_else(|| next_step(&group.state, *transaction).ok()?);
             }
             Known::Shard { change, .. } => {
                 before.snapshot = snapshot_of(id, &group.state, change);
@@ -106,8 +113,13 @@ impl World {
         if !leads.is_some_and(|p| p.up && p.leads(GroupId::CDC, self.now_us)) {
             return;
         }
-        let steps = eggs_cdc::pending(&self.group(GroupId::CDC).state, None, usize::MAX);
-        for step in steps.unwrap_or_default() {
+        let state = &self.group(GroupId::CDC).state;
+        let mut steps = eggs_cdc::pending(state, None, usize::MAX).unwrap_or_default();
+        // The driver may be one step ahead of the log.
+        let ahead = |step: &NextStep| eggs_cdc::step_at(state, step.transaction, step.serial + 1);
+        let ahead: Vec<_> = steps.iter().filter_map(|step| ahead(step).ok()?).collect();
+        steps.extend(ahead);
+        for step in steps {
             let what = self
                 .oracle
                 .transactions

@@ -78,6 +78,11 @@ pub enum PolicyValue {
         /// What programs may do to a file that has content.
         state: crate::format::policy::EditState,
     },
+    /// When FUSE mounts make new files and changes of names durable.
+    Durability {
+        /// The call that waits for it.
+        at: crate::format::policy::DurableAt,
+    },
     /// Data bytes of one stripe.
     Stripe {
         /// As in 1M.

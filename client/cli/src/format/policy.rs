@@ -1,6 +1,8 @@
 //! Reads and prints policies.
 
-use eggs_proto::{EditPolicy, ExtentPolicy, ExtentRow, Policy, PolicyKind, Scheme};
+use eggs_proto::{
+    DurabilityPolicy, EditPolicy, ExtentPolicy, ExtentRow, Policy, PolicyKind, Scheme,
+};
 
 use super::size::{parse_size, show_size};
 use super::time::{parse_span, show_span};
@@ -23,6 +25,8 @@ pub enum PolicyName {
     Hdd,
     /// How mounts let programs change files.
     Edit,
+    /// When mounts make changes durable.
+    Durability,
 }
 
 impl From<PolicyName> for PolicyKind {
@@ -35,6 +39,7 @@ impl From<PolicyName> for PolicyKind {
             PolicyName::Inline => Self::Inline,
             PolicyName::Hdd => Self::Age,
             PolicyName::Edit => Self::Edit,
+            PolicyName::Durability => Self::Durability,
         }
     }
 }
@@ -48,6 +53,16 @@ pub enum EditState {
     Append,
     /// Programs can also overwrite stored bytes.
     On,
+}
+
+/// The value of the policy `durability`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub enum DurableAt {
+    /// Before close, unlink or rename returns. This is the default.
+    Close,
+    /// A moment later, and before fsync returns. This is faster, but a crash of the host can lose
+    /// the last changes.
+    Fsync,
 }
 
 /// Rows of an extent policy.
@@ -116,6 +131,10 @@ pub(crate) fn policy_of(value: PolicyValue) -> Result<Policy, String> {
             EditState::Append => EditPolicy::Append,
             EditState::On => EditPolicy::On,
         }),
+        PolicyValue::Durability { at } => Policy::Durability(match at {
+            DurableAt::Close => DurabilityPolicy::Close,
+            DurableAt::Fsync => DurabilityPolicy::Fsync,
+        }),
         PolicyValue::Inline { size } => Policy::Inline(eggs_proto::InlinePolicy {
             inline_bytes_max: narrow(size)?,
         }),
@@ -158,6 +177,8 @@ pub(crate) fn show(policy: &Policy) -> (&'static str, String) {
         Policy::Edit(EditPolicy::Off) => ("edit", "off".to_owned()),
         Policy::Edit(EditPolicy::Append) => ("edit", "append".to_owned()),
         Policy::Edit(EditPolicy::On) => ("edit", "on".to_owned()),
+        Policy::Durability(DurabilityPolicy::Close) => ("durability", "close".to_owned()),
+        Policy::Durability(DurabilityPolicy::Fsync) => ("durability", "fsync".to_owned()),
         Policy::Inline(policy) => (
             "inline",
             format!("up to {}", show_size(policy.inline_bytes_max.into())),

@@ -160,7 +160,7 @@ pub(crate) fn as_json(all: &[EffectivePolicy]) -> Value {
             Policy::Class(policy) => json!(policy),
             Policy::Stripe(policy) => json!(policy),
             Policy::Age(policy) => json!(policy),
-            Policy::Edit(_) => json!(value),
+            Policy::Edit(_) | Policy::Durability(_) => json!(value),
             Policy::Inline(policy) => json!(policy),
         };
         let (origin, dir, path) = match &one.origin {

@@ -12,6 +12,7 @@ mod queries;
 #[cfg(test)]
 mod tests;
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
@@ -133,6 +134,11 @@ impl PendingChange<'_> {
             Ok(_) if matches!(change, ShardChange::MarkDeleted(_)) => {
                 self.end(|_| NameState::Unknown, None);
             }
+            Ok(ShardReply::Lent(applied)) => {
+                let states = states_after(change, &applied.times);
+                let state = |name: &Name| states.get(name).copied().unwrap_or(NameState::Unknown);
+                self.end(state, applied.times.last().copied());
+            }
             Ok(ShardReply::Linked(NewDentry { inode, created })) => {
                 let stands = NameState::Inode(*inode, *created);
                 self.end(|_| stands, Some(*created));
@@ -166,6 +172,21 @@ impl Drop for PendingChange<'_> {
     }
 }
 
+/// Returns what the names of a batch stand for after it. `times` has one for each change.
+fn states_after<'a>(change: &'a ShardChange, times: &[Time]) -> HashMap<&'a Name, NameState> {
+    let ShardChange::Loan(batch) = change else {
+        return HashMap::new();
+    };
+    let mut states = HashMap::new();
+    for (change, time) in batch.changes.iter().zip(times) {
+        for (name, inode) in change.names() {
+            let state = inode.map_or(NameState::Free, |inode| NameState::Inode(inode, *time));
+            states.insert(name, state);
+        }
+    }
+    states
+}
+
 /// Returns the names that a change affects.
 fn names(change: &ShardChange) -> Vec<Name> {
     match change {
@@ -187,6 +208,10 @@ fn names(change: &ShardChange) -> Vec<Name> {
         ShardChange::Rename(RenameDentry { source, target, .. }) => {
             vec![source.clone(), target.clone()]
         }
+        ShardChange::Loan(batch) => {
+            let names = batch.changes.iter().flat_map(|change| change.names());
+            names.map(|(name, _)| name.clone()).collect()
+        }
         _ => Vec::new(),
     }
 }
@@ -198,6 +223,7 @@ impl Inner {
         let touched = match change {
             // No name changes before the draft ends.
             ShardChange::SaveDraft(_) | ShardChange::RenewDraft(_) => Touched::None,
+            ShardChange::Loan(_) if names.is_empty() => Touched::None,
             _ => Touched::by(change),
         };
         let (part, obscure) = match touched {

@@ -70,9 +70,14 @@ impl Inner {
         } else {
             QUERY_ATTEMPT
         };
-        let (replica, request) = match self.config.read_from {
-            ReadFrom::Leader => (ReplicaChoice::Leader, ShardRequest::Query(query)),
-            ReadFrom::Any => {
+        let holder = subject(&query).and_then(|dir| self.borrowed.holder(dir));
+        let (replica, request) = match (holder, self.config.read_from) {
+            (Some(holder), _) => (
+                ReplicaChoice::Leader,
+                ShardRequest::QueryLent { holder, query },
+            ),
+            (None, ReadFrom::Leader) => (ReplicaChoice::Leader, ShardRequest::Query(query)),
+            (None, ReadFrom::Any) => {
                 let subject_id = subject(&query).map_or(0, InodeId::get);
                 let replica = ReplicaChoice::AnyReplica(self.preferred_replica(subject_id));
                 (replica, ShardRequest::QueryAny(query))

@@ -196,8 +196,9 @@ impl FileWriter {
         Ok(committed.attributes)
     }
 
-    /// Uploads the remaining bytes, except those that fit into the last request.
-    pub(super) async fn new_content(&mut self) -> Result<NewContent, ClientError> {
+    /// Uploads the remaining bytes, except those that fit into the last request. A caller that sends
+    /// that request itself calls [`FileWriter::settle`] when the shard has accepted it.
+    pub async fn new_content(&mut self) -> Result<NewContent, ClientError> {
         self.check_open()?;
         let inline = self.fits_inline().await?;
         if self.uploader.is_none() && inline {
@@ -218,7 +219,7 @@ impl FileWriter {
     }
 
     /// The shard has taken the transient file over, so dropping the writer must not abort it.
-    pub(super) fn settle(&mut self) {
+    pub fn settle(&mut self) {
         self.closed = Some(ClosedReason::Linked);
         if let Some(uploader) = self.uploader.take() {
             uploader.settle();

@@ -84,6 +84,7 @@ impl Node {
         let what = match &call.request {
             ShardRequest::Query(query)
             | ShardRequest::QueryAny(query)
+            | ShardRequest::QueryLent { query, .. }
             | ShardRequest::QueryPlaced { query, .. } => format!("{query:?}"),
             ShardRequest::Change { change, .. }
             | ShardRequest::ChangeFor { change, .. }
@@ -98,6 +99,7 @@ impl Node {
         match call.request {
             ShardRequest::Query(query)
             | ShardRequest::QueryAny(query)
+            | ShardRequest::QueryLent { query, .. }
             | ShardRequest::QueryPlaced { query, .. } => {
                 Ok(world.shards.query(call.shard, PeerRole::Client, &query)?)
             }

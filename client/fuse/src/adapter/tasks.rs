@@ -17,7 +17,8 @@ use crate::publish_barrier::BarrierWait;
 pub(super) type KernelRequest<'a> = (MountRequest, &'a Request);
 
 impl FuseAdapter {
-    /// What an earlier RELEASE has still to publish in `touched` comes first.
+    /// What an earlier RELEASE has still to publish in `touched` comes first. So do the queued
+    /// changes of a borrowed directory.
     fn in_order<F>(
         &self,
         request: MountRequest,
@@ -28,9 +29,14 @@ impl FuseAdapter {
         F: Future<Output = ()> + Send + 'static,
     {
         let waits: BarrierWait = self.fs.gates.before(touched);
+        let dir = touched.iter().copied().find(|inode| inode.is_directory());
+        let lent = dir.map(|dir| (self.fs.clone(), dir));
         let work = work(self.fs.clone());
         request.context().scope(async move {
             waits.wait().await;
+            if let Some((fs, dir)) = lent {
+                fs.loans.drain(dir).await;
+            }
             work.await;
             drop(request);
         })

@@ -39,6 +39,7 @@ impl FileSystem {
     pub(super) async fn wait_until_empty(&self, place: &EntryName) -> FsResult<()> {
         let known = self.names.lock().inode(place);
         self.gates.before(known.as_slice()).wait().await;
+        self.loans.end(|dir, _| Some(dir) == known).await;
         match known.and_then(|dir| self.files.last_creation(dir)) {
             Some(_) => Err(Errno::NOTEMPTY),
             None => Ok(()),

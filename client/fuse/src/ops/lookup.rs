@@ -53,10 +53,15 @@ impl FileSystem {
         let new = self.files.at(&place);
         let new =
             new.and_then(|new| Some(SeenAttributes::open(new.id, new.view.lock().attributes?)));
-        let seen = match new {
-            Some(seen) => seen,
-            None => {
-                let created = known.and_then(|dir| self.files.last_creation(dir));
+        let seen = match (new, self.loans.name(&place)) {
+            (Some(seen), _) => seen,
+            (None, Some(None)) => return Err(Errno::NOENT),
+            (None, Some(Some(inode))) => match self.queued_file(inode) {
+                Some(queued) => SeenAttributes::open(node(inode), queued),
+                None => self.choose_node(self.cluster.stat(inode).await?).await?,
+            },
+            (None, None) => {
+                let created = known.and_then(|dir| self.last_change(dir));
                 let found = self.cluster.lookup(&place).await?;
                 self.choose_node(with_creation(
                     found,
@@ -183,7 +188,7 @@ impl FileSystem {
                 if self.files.get(id).is_none() {
                     self.refuse_moved(id)?;
                 }
-                let created = self.files.last_creation(inode);
+                let created = self.last_change(inode);
                 let found = self.cluster.stat(inode).await;
                 let current = found.map_err(|errno| self.stale_if_gone(id, errno))?;
                 self.groups.note(&current);
@@ -203,6 +208,13 @@ impl FileSystem {
             seen.attributes.links = 0;
         }
         Ok(seen)
+    }
+
+    /// When this mount last changed a directory in a way that the cluster does not know yet.
+    fn last_change(&self, dir: InodeId) -> Option<eggs_proto::FileTime> {
+        self.files
+            .last_creation(dir)
+            .max(self.loans.last_change(dir))
     }
 
     /// The inode in the cluster that a node stands for.

@@ -2,6 +2,7 @@
 
 mod attributes;
 mod directories;
+mod lent;
 mod locks;
 mod lookup;
 mod names;
@@ -11,6 +12,7 @@ mod write;
 mod xattrs;
 
 pub(crate) use attributes::SetattrRequest;
+pub(crate) use lent::LentFile;
 pub(crate) use locks::{MountLocks, lock_request};
 pub(crate) use lookup::SeenAttributes;
 pub(crate) use open::{OpenedAs, OpenedFile};

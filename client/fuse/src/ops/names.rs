@@ -91,13 +91,17 @@ impl FileSystem {
 
     /// Removes a file or symlink.
     pub(crate) async fn unlink(self: &Arc<Self>, place: EntryName) -> FsResult<()> {
+        self.gates.before(&[place.dir]).wait().await;
         match self.new_file_at(&place).await? {
             Some((node, file)) => self.unlink_new(&node, file).await?,
             None => {
                 let known = self.names.lock().inode(&place);
                 self.gates.before(known.as_slice()).wait().await;
-                self.cluster.unlink(&place).await?;
-                self.count_links(known).await;
+                if self.unlink_lent(&place).await.is_none() {
+                    self.loans.drain(place.dir).await;
+                    self.cluster.unlink(&place).await?;
+                    self.count_links(known).await;
+                }
             }
         }
         self.names.lock().unlinked(&place);
@@ -110,6 +114,13 @@ impl FileSystem {
         if source == target {
             return Ok(());
         }
+        self.gates.before(&[source.dir, target.dir]).wait().await;
+        if self.rename_lent(&rename).await.is_some() {
+            self.names.lock().renamed(source, target.clone());
+            return Ok(());
+        }
+        self.loans.drain(source.dir).await;
+        self.loans.drain(target.dir).await;
         self.show_at(source).await?;
         match rename.replace {
             Replace::Exchange => self.show_at(target).await?,

@@ -11,7 +11,7 @@ use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, InodeId, Name};
 use fuser::INodeNo;
 
-use super::SeenAttributes;
+use super::{LentFile, SeenAttributes};
 use crate::attr::{inode, node};
 use crate::cluster::{made, told};
 use crate::content::FileContent;
@@ -272,7 +272,17 @@ impl FileSystem {
             .create(dir, new, &place.name.to_string());
         let attributes = made(writer.reserve().await.map_err(told)?, 0, new);
         let is_exclusive = flags & libc::O_EXCL != 0;
+        let lent = match write_mode(flags) {
+            Some(WriteMode::WriteOnly | WriteMode::ReadWrite) if how != NewFile::Nameless => {
+                self.borrow_name(&place).await
+            }
+            Some(_) | None => None,
+        };
+        let owes_reservation =
+            is_exclusive && lent.as_ref().is_some_and(|it| !it.loan.has_reservations());
+        let is_exclusive = is_exclusive && !owes_reservation;
         if is_exclusive {
+            self.loans.drain(place.dir).await;
             writer.reserve_name(&place.name).await.map_err(told)?;
         }
         let (node, handle) = self.add_handle(node(attributes.inode), flags)?;
@@ -280,6 +290,13 @@ impl FileSystem {
         content.inode = Some(writer);
         let mut state = FileState::new(OpenFile::new(how), content, attributes, place.clone());
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
+        if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
+            loan.change(|_| state.core.defer());
+            state.lent = Some(LentFile {
+                loan,
+                owes_reservation,
+            });
+        }
         let mut slot = node.lock_slot().await;
         node.update_view(slot.insert(state));
         let created = async {
@@ -293,6 +310,7 @@ impl FileSystem {
             Ok(self.settle(&node, file).await?.attributes)
         };
         let created = created.await;
+        drop(lent);
         let opened = self
             .opened(handle, created.map(|_| OpenedAs::Direct))
             .await?;
@@ -314,6 +332,7 @@ impl FileSystem {
         mode: u32,
     ) -> FsResult<SeenAttributes> {
         self.must_be_free(&place)?;
+        self.loans.drain(place.dir).await;
         let new = self.owned(who, place.dir, mode).await?;
         let mut writer = self
             .cluster

@@ -48,6 +48,7 @@ impl FileSystem {
             killed: is_seen && process::dies_by_signal(who.pid),
             redirects: is_seen && process::has_as_output(who.pid, &numbers),
         };
+        file.defer_only_if_small();
         file.core.closed(close);
         let is_exposed = file.core.is_new() && file.draft.is_some() && !file.is_exclusive;
         if is_exposed && !close.killed && self.cluster.lookup(&file.place).await.is_ok() {
@@ -61,7 +62,11 @@ impl FileSystem {
         let node = &self.handles.file(handle)?.node.clone();
         let mut file = node.lock().await?;
         file.core.synced();
-        self.settle(node, file).await.map(drop)
+        let known = self.names.lock().last_place(node.id).map(|place| place.dir);
+        let dir = known.unwrap_or(file.place.dir);
+        drop(self.settle(node, file).await?);
+        self.loans.drain(dir).await;
+        self.loans.check(dir)
     }
 
     /// The last descriptor and mapping of a handle are gone. No process waits for this.
@@ -79,6 +84,7 @@ impl FileSystem {
             let gate = self.gates.close(dir.into_iter().chain(inode));
             self.names.lock().renew_pages(node.id, None);
             if let Ok(mut file) = loaded(node.lock_slot().await) {
+                file.defer_only_if_small();
                 file.core.released(handle);
                 file.closing = Some(gate);
                 match self.settle(node, file).await {
@@ -109,6 +115,7 @@ impl FileSystem {
 
     /// Stores what programs have written, because the mount ends. They cannot close it any more.
     pub(crate) async fn store_open_files(self: &Arc<Self>) {
+        self.loans.end(|_, _| true).await;
         let stores = self.files.all().into_iter().map(async |node| {
             let mut file = node.lock().await?;
             file.core.store();

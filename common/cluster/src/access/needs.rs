@@ -134,7 +134,7 @@ pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
         ShardRequest::Lease(LeaseRequest { dir, .. }) => inside(*dir, List),
         // Only the owner of drafts knows its number.
         ShardRequest::AwaitRecall(_) => Vec::new(),
-        ShardRequest::ChangeFor { .. } => vec![Unrestricted],
+        ShardRequest::ChangeFor { .. } | ShardRequest::QueryLent { .. } => vec![Unrestricted],
     }
 }
 
@@ -280,6 +280,8 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::Scrap(_) => Vec::new(),
         // Old versions must survive a stolen credential.
         C::SetPolicy(_) | C::ClearPolicy(_) => vec![Unrestricted],
+        // One denied change would lose all later ones, which programs take for done.
+        C::Loan(_) => vec![Unrestricted],
         // Only servers make these changes.
         C::DestroyTransient(_)
         | C::CollectSnapshot(_)

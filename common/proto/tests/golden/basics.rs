@@ -59,7 +59,7 @@ fn files_and_policies() {
         scheme: Scheme { data: 2, parity: 3 },
     };
     pin!(
-        Policy[Snapshot, Extent, Class, Stripe, Inline, Age, Edit],
+        Policy[Snapshot, Extent, Class, Stripe, Inline, Age, Edit, Durability],
         [
             Policy::Snapshot(SnapshotPolicy { keep_ms: Some(1), keep_versions: None, versioned: true }),
             Policy::Extent(ExtentPolicy { rows: vec![row] }),
@@ -68,6 +68,7 @@ fn files_and_policies() {
             Policy::Inline(InlinePolicy { inline_bytes_max: 1 }),
             Policy::Age(eggs_proto::AgePolicy { hdd_after_ms: Some(1) }),
             Policy::Edit(eggs_proto::EditPolicy::On),
+            Policy::Durability(eggs_proto::DurabilityPolicy::Fsync),
         ],
         expect![[r#"
             Snapshot 0001010001
@@ -80,7 +81,7 @@ fn files_and_policies() {
         "#]]
     );
     pin!(
-        PolicyKind[Snapshot, Extent, Class, Stripe, Inline, Age, Edit],
+        PolicyKind[Snapshot, Extent, Class, Stripe, Inline, Age, Edit, Durability],
         [
             PolicyKind::Snapshot,
             PolicyKind::Extent,
@@ -89,6 +90,7 @@ fn files_and_policies() {
             PolicyKind::Inline,
             PolicyKind::Age,
             PolicyKind::Edit,
+            PolicyKind::Durability,
         ],
         expect![[r#"
             Snapshot 00

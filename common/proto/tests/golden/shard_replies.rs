@@ -83,7 +83,7 @@ fn shard_replies() {
             Inodes, Garbage, Usage, Transient, Placed, Linked, Progress, DentryLocked, Walked,
             Started, Reserved, Xattr, Xattrs, Audit, Tree, TreesTaken, TreeAudit, Shared, Leased,
             Committed, LockConflict, Recall, Watched,
-            Owners, Sorted,
+            Owners, Sorted, Lent,
         ],
         [
             ShardReply::Done,
@@ -137,6 +137,7 @@ fn shard_replies() {
                 }],
                 more,
             }),
+            ShardReply::Lent(shard::AppliedBatch { times: vec![Time(1)], reserved: 2 }),
         ],
         expect![[r#"
             Done 00
@@ -182,6 +183,7 @@ fn parts_of_shard_messages() {
     pin!(
         ShardRequest[
             Query, Change, QueryAny, ChangeFor, Lease, AwaitRecall, QueryPlaced, ChangePlaced,
+            QueryLent,
         ],
         [
             ShardRequest::Query(ShardQuery::Usage),
@@ -203,6 +205,7 @@ fn parts_of_shard_messages() {
                 id: ID,
                 change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }),
             },
+            ShardRequest::QueryLent { holder: 8, query: ShardQuery::Usage },
         ],
         expect![[r#"
             Query 000c

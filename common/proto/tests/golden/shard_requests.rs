@@ -196,7 +196,7 @@ fn shard_changes() {
             SetLocks, Commit, SaveDraft, RenewDraft, EndDraft, WatchFiles, SettleAbandoned,
             ConvertExtent,
             MarkBlocks,
-            RelinkExtent, DiscardUnnamed, MarkDeleted, DiscardVersion,
+            RelinkExtent, DiscardUnnamed, MarkDeleted, DiscardVersion, Loan,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -311,6 +311,10 @@ fn shard_changes() {
             }),
             ShardChange::DiscardVersion(eggs_proto::shard::DiscardVersion {
                 dir, name: name(), inode: FILE, since: Time(1),
+            }),
+            ShardChange::Loan(eggs_proto::shard::LoanBatch {
+                dir, holder: 8, stage: eggs_proto::shard::LoanStage::End,
+                changes: vec![eggs_proto::shard::LentChange::Rename { source: name(), target: name(), inode: FILE }],
             }),
         ],
         expect![[r#"

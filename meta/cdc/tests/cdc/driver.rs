@@ -47,7 +47,7 @@ fn every_reply_may_be_lost_once() {
     let transaction = begin(&mut w, mkdir(at(ROOT, "a")));
     let mut driver = TransactionDriver::new(transaction);
     let mut event = DriverEvent::Resumed;
-    let (mut lost, mut pauses) = (false, 0);
+    let (mut lost, mut pauses, mut told) = (false, 0, None);
     let end = loop {
         event = match next(&w, &mut driver, event, 0) {
             DriverAction::Ask(call) => {
@@ -72,6 +72,10 @@ fn every_reply_may_be_lost_once() {
                     applied
                 }
             }
+            DriverAction::Tell(_, outcome) => {
+                told = Some(outcome);
+                DriverEvent::Resumed
+            }
             DriverAction::End(end) => break end,
         };
     };
@@ -80,7 +84,8 @@ fn every_reply_may_be_lost_once() {
         panic!("{end:?}")
     };
     assert_eq!(outcome, TransactionOutcome::Made { dir });
-    assert_eq!(pauses, 4, "two steps, and the reports of both");
+    assert_eq!(told, Some(outcome));
+    assert_eq!(pauses, 3, "two steps, and one report of both");
     w.check_at_rest(&[at(ROOT, "a")]);
 }
 

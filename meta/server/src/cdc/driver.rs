@@ -188,6 +188,10 @@ impl TransactionService {
                         None => return,
                     }
                 }
+                DriverAction::Tell(request, outcome) => {
+                    self.waiters.send_outcome(request, &outcome);
+                    DriverEvent::Resumed
+                }
                 DriverAction::End(end) => return self.end(transaction, end),
             };
         }

@@ -89,6 +89,7 @@ impl ShardService {
             }
             ShardRequest::Query(_)
             | ShardRequest::QueryAny(_)
+            | ShardRequest::QueryLent { .. }
             | ShardRequest::Change { .. }
             | ShardRequest::ChangeFor { .. }
             | ShardRequest::Lease(_)

@@ -32,6 +32,7 @@ impl ShardService {
             | ShardRequest::Query(_)
             | ShardRequest::QueryAny(_)
             | ShardRequest::QueryPlaced { .. }
+            | ShardRequest::QueryLent { .. }
             | ShardRequest::Lease(_)
             | ShardRequest::AwaitRecall(_) => None,
         };

@@ -61,6 +61,7 @@ fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
     let query = match request {
         ShardRequest::Query(query)
         | ShardRequest::QueryAny(query)
+        | ShardRequest::QueryLent { query, .. }
         | ShardRequest::QueryPlaced { query, .. } => query,
         ShardRequest::Change { change, .. } | ShardRequest::ChangePlaced { change, .. } => {
             // A copy that shares blocks gives the content away without a read.

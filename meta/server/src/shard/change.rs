@@ -31,7 +31,7 @@ impl ShardService {
         &self,
         group: &Group,
         shard: ShardId,
-        caller: RequestContext,
+        (caller, client): (RequestContext, u64),
         (id, change): (RequestId, ShardChange),
     ) -> CallResult<ShardReply> {
         clock::wait_for_date().await;
@@ -51,6 +51,9 @@ impl ShardService {
                     .await?
             }
         };
+        let command = group
+            .read_local(|store| command.on_behalf_of(client, (shard, store)))
+            .map_err(|fault| self.fault.report(&fault))?;
         let view = self.cluster.snapshot();
         let keys = |service| view.keys.get(&service).cloned();
         let body = encode(&command);

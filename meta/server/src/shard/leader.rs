@@ -9,11 +9,13 @@ use std::time::Instant;
 
 use eggs_host::not_read;
 use eggs_proto::settings::AuditScope;
-use eggs_proto::shard::{LeaseRequest, RecallRequest, ShardChange, ShardReply};
-use eggs_proto::{CallError, CallResult, RequestId, ShardId};
+use eggs_proto::shard::{
+    LeaseRequest, LoanBatch, LoanStage, RecallRequest, ShardChange, ShardReply,
+};
+use eggs_proto::{CallError, CallResult, Refusal, RequestId, ShardId};
 use eggs_raft::Group;
 use eggs_shard::leader::{
-    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader,
+    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader, ShardView,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
@@ -133,13 +135,37 @@ impl ShardService {
             let ready = Box::pin(group.ready_to_read(caller.deadline));
             ready.await.map_err(not_read)?;
         }
+        // The log has one line for each change of an audited directory, with its user.
+        if let ShardChange::Loan(LoanBatch {
+            dir,
+            stage: LoanStage::Begin,
+            ..
+        }) = &change
+            && self.access.is_auditing()
+            && Box::pin(self.access.is_audited(*dir, AuditScope::Changes)).await
+        {
+            return Err(Refusal::Unsupported.into());
+        }
+        let steady = group.clock().steady;
         let pending = group
-            .read_local(|store| PendingRequest::change(shard, store, client, &change))
+            .read_local(|store| {
+                PendingRequest::change(
+                    ShardView {
+                        shard,
+                        store,
+                        steady,
+                    },
+                    client,
+                    &change,
+                )
+            })
             .map_err(|fault| self.fault.report(&fault))?;
         let turn = self.await_turn((group, shard), caller.deadline, pending);
         let (_, mut request) = turn.await?;
         request.fate = Fate::Unknown; // if this task is dropped
-        let answer = self.change(group, shard, caller, (id, change)).await;
+        let answer = self
+            .change(group, shard, (caller, client), (id, change))
+            .await;
         request.fate = Fate::of(&answer);
         answer
     }
@@ -189,9 +215,21 @@ impl ShardService {
             epoch: reign.epoch,
             until: reign.until,
         };
+        let steady = group.clock().steady;
         let rules = &mut self.leaders.of(shard).rules;
         group
-            .read_local(|store| rules.grant(Instant::now(), store, reign, wanted))
+            .read_local(|store| {
+                rules.grant(
+                    Instant::now(),
+                    ShardView {
+                        shard,
+                        store,
+                        steady,
+                    },
+                    reign,
+                    wanted,
+                )
+            })
             .map_err(|fault| self.fault.report(&fault))?
             .map_err(CallError::Refused)
     }

@@ -3,10 +3,10 @@
 use eggs_host::not_read;
 use eggs_machine::StoreRead;
 use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{CallError, CallResult, ShardId, Time};
+use eggs_proto::{CallError, CallResult, Refusal, ShardId, Time};
 use eggs_raft::Group;
 use eggs_shard::QueryContext;
-use eggs_shard::leader::PendingRequest;
+use eggs_shard::leader::{PendingRequest, QuerySender, ShardView};
 
 use super::leader::require_leader;
 use super::service::{RequestContext, ShardService};
@@ -14,7 +14,7 @@ use super::service::{RequestContext, ShardService};
 /// What the first look at the state gives.
 enum QueryOutcome {
     Answer(ShardReply),
-    /// The query has met a draft.
+    /// The query has met a draft or a loan.
     Recall(Box<PendingRequest>),
 }
 
@@ -23,7 +23,7 @@ impl ShardService {
         &self,
         group: &Group,
         shard: ShardId,
-        caller: RequestContext,
+        by @ (caller, _): (RequestContext, QuerySender),
         query: ShardQuery,
     ) -> CallResult<ShardReply> {
         group
@@ -34,8 +34,8 @@ impl ShardService {
             return self.audit(group, shard, caller, query).await;
         }
         let now = steady_time(group, &query);
-        let found = group.read_local(|store| self.look(store, (shard, now), caller, &query))?;
-        self.settle((group, shard), caller, &query, found).await
+        let found = group.read_local(|store| self.look(store, (shard, now), by, &query))?;
+        self.settle((group, shard), by, &query, found).await
     }
 
     /// Answers a query on any replica. Audits go to the leader, because they keep a replica busy
@@ -47,34 +47,39 @@ impl ShardService {
         caller: RequestContext,
         query: ShardQuery,
     ) -> CallResult<ShardReply> {
+        let by = (caller, QuerySender::Peer(caller.origin));
         if let ShardQuery::Audit { .. }
         | ShardQuery::AuditTrees { .. }
         | ShardQuery::TestLock { .. } = query
         {
-            return self.query(group, shard, caller, query).await;
+            return self.query(group, shard, by, query).await;
         }
         let point = group.ready_to_read_anywhere(caller.deadline).await;
         let point = point.map_err(not_read)?;
         let now = steady_time(group, &query);
-        let look = |store: &dyn StoreRead| self.look(store, (shard, now), caller, &query);
+        let look = |store: &dyn StoreRead| self.look(store, (shard, now), by, &query);
         let being_replaced = || {
             let what = "a checkpoint is being installed";
             Err(CallError::Unavailable(what.into()))
         };
         let found = group.read_at(point, look).unwrap_or_else(being_replaced)?;
-        self.settle((group, shard), caller, &query, found).await
+        self.settle((group, shard), by, &query, found).await
     }
 
     fn look(
         &self,
         store: &dyn StoreRead,
         (shard, now): (ShardId, Time),
-        caller: RequestContext,
+        (caller, sender): (RequestContext, QuerySender),
         query: &ShardQuery,
     ) -> CallResult<QueryOutcome> {
         let answer = self.answer_from(store, (shard, now), caller, query);
-        let pending =
-            PendingRequest::query(shard, store, caller.origin, query, answer.as_ref().ok());
+        let view = ShardView {
+            shard,
+            store,
+            steady: now,
+        };
+        let pending = PendingRequest::query(view, sender, query, answer.as_ref().ok());
         match pending.map_err(|fault| self.fault.report(&fault))? {
             Some(pending) => Ok(QueryOutcome::Recall(Box::new(pending))),
             None => answer.map(QueryOutcome::Answer),
@@ -85,10 +90,19 @@ impl ShardService {
     async fn settle(
         &self,
         (group, shard): (&Group, ShardId),
-        caller: RequestContext,
+        by @ (caller, _): (RequestContext, QuerySender),
         query: &ShardQuery,
         found: QueryOutcome,
     ) -> CallResult<ShardReply> {
+        let look = || {
+            let at = (shard, group.clock().steady);
+            group.read_local(|store| self.look(store, at, by, query))
+        };
+        let found = match found {
+            // The first look did not know the time, and the loan may have expired.
+            QueryOutcome::Recall(met) if met.has_met_loan() => look()?,
+            found => found,
+        };
         let pending = match found {
             QueryOutcome::Answer(reply) => return Ok(reply),
             QueryOutcome::Recall(pending) => pending,
@@ -101,8 +115,12 @@ impl ShardService {
             group.ready_to_read(deadline).await.map_err(not_read)
         })
         .await?;
-        let now = steady_time(group, query);
-        group.read_local(|store| self.answer_from(store, (shard, now), caller, query))
+        let at = (shard, group.clock().steady);
+        group.read_local(|store| match self.look(store, at, by, query)? {
+            QueryOutcome::Answer(reply) => Ok(reply),
+            QueryOutcome::Recall(met) if met.has_met_loan() => Err(Refusal::Locked.into()),
+            QueryOutcome::Recall(_) => self.answer_from(store, at, caller, query),
+        })
     }
 
     pub(super) fn answer_from(

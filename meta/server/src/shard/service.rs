@@ -10,6 +10,7 @@ use eggs_proto::shard::{LeaseDetail, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
+use eggs_shard::leader::QuerySender;
 use eggs_trace::name_request;
 
 use super::data_news::DataReporter;
@@ -106,7 +107,13 @@ impl ShardService {
         let began = Instant::now();
         let (answer, operation) = match request {
             ShardRequest::Query(query) | ShardRequest::QueryPlaced { query, .. } => {
-                let answer = self.query(&group, shard, caller, query).await;
+                let sender = QuerySender::Peer(caller.origin);
+                let answer = self.query(&group, shard, (caller, sender), query).await;
+                (answer, MetadataOperation::Query)
+            }
+            ShardRequest::QueryLent { holder, query } => {
+                let by = (caller, QuerySender::Holder(holder));
+                let answer = Box::pin(self.query(&group, shard, by, query)).await;
                 (answer, MetadataOperation::Query)
             }
             ShardRequest::QueryAny(query) => {

@@ -3,9 +3,10 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     AbandonedStep, CommitContent, ContentChange, CreateTransient, DestroyTransient, DiscardVersion,
-    DraftAccess, DraftFate, DraftTerms, EndDraft, ExtentProofs, KeepOld, LastContent, LockKind,
-    LockRange, LockSpace, MarkDeleted, MarkerKind, NewContent, RenewDraft, SaveDraft, SetLocks,
-    SettleAbandoned, ShardChange as C, ShardQuery, ShardReply, TransientInfo, WatchFiles,
+    DraftAccess, DraftFate, DraftTerms, EndDraft, ExtentProofs, FinishedFile, KeepOld, LastContent,
+    LentChange, LoanBatch, LoanStage, LockKind, LockRange, LockSpace, MarkDeleted, MarkerKind,
+    NewContent, RenewDraft, SaveDraft, SetLocks, SettleAbandoned, ShardChange as C, ShardQuery,
+    ShardReply, TransientInfo, WatchFiles,
 };
 use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, ShardId, Time};
 
@@ -16,6 +17,36 @@ use crate::testing::{Bench, NEW};
 const FOREIGN: InodeId = InodeId::new(eggs_proto::InodeKind::Directory, ShardId(1), 1);
 
 impl ChangeGenerator {
+    /// Most loans end soon, because they keep all other changes out of their directory.
+    fn loan_batch(&mut self, bench: &Bench, dir: InodeId) -> C {
+        let (name, target) = (self.place().name, self.place().name);
+        let change = match self.below(4) {
+            0 => LentChange::Unlink { name },
+            1 => LentChange::Rename {
+                source: name,
+                target,
+                inode: self.file().0,
+            },
+            _ => {
+                let (content, ctime) = (self.new_content(bench), eggs_proto::FileTime(1));
+                let file = FinishedFile {
+                    content,
+                    attributes: NEW,
+                    ctime,
+                };
+                LentChange::Publish { name, file }
+            }
+        };
+        let stage =
+            [LoanStage::Begin, LoanStage::Continue, LoanStage::End][self.below(8).min(2) as usize];
+        C::Loan(LoanBatch {
+            dir,
+            holder: self.below(2),
+            stage,
+            changes: vec![change],
+        })
+    }
+
     pub(super) fn version_change(&mut self, bench: &Bench) -> C {
         let place = self.place();
         let named = self.known(bench, InodeId::ROOT, &place.name);
@@ -30,7 +61,8 @@ impl ChangeGenerator {
             .as_ref()
             .is_some_and(|terms| terms.place.dir == FOREIGN);
         let settles = is_away && self.below(3) == 0;
-        match if settles { 13 } else { self.below(20) } {
+        match if settles { 13 } else { self.below(21) } {
+            20 => self.loan_batch(bench, place.dir),
             16..=19 => C::CreateTransient(CreateTransient {
                 dir: place.dir,
                 attributes: NEW,

@@ -19,7 +19,8 @@
 //! restricted clients depend on other shards: see `QuotaCheck` and `AccessCheck` in `eggs-cluster`.
 //!
 //! **Invariant:** a request waits for recalls for at most [`RECALL_MS`], and then for leases.
-//! **Invariant:** no client gets a lease of a directory in which another client has a draft.
+//! **Invariant:** no client gets a lease of a directory in which another client has a draft or
+//! a loan.
 //! **Invariant:** a lease covers a file only while its dentry caches its attributes. A change of
 //! the file waits for the leases of the directory with that dentry.
 
@@ -43,8 +44,8 @@ use eggs_proto::{InodeId, RECALL_MS, Refusal, ShardId};
 pub use admission::{Admission, admit};
 pub use grant::LEASE_MAX;
 pub use leases::{Fate, Leases, Reign, Turn};
-pub use pending::PendingRequest;
 use pending::{DraftNews, PendingChange, RequestKind};
+pub use pending::{PendingRequest, QuerySender, ShardView};
 use recalls::{RecallTable, WaitReason};
 
 use crate::records::InodeRecord;
@@ -176,12 +177,14 @@ impl ShardLeader {
     pub fn grant(
         &mut self,
         now: Instant,
-        store: &dyn StoreRead,
+        ShardView { store, steady, .. }: ShardView<'_>,
         reign: Reign,
         wanted: &LeaseRequest,
     ) -> Result<Result<ShardReply, Refusal>, Fault> {
         // The client would answer lookups itself, and so never recall the draft.
-        let owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
+        let read = StateReader::new(self.shard, store);
+        let mut owners = draft_owners(self.shard, store, &DraftSubject::Directory(wanted.dir))?;
+        owners.extend(read.borrower(wanted.dir, steady)?);
         if owners.iter().any(|owner| *owner != wanted.client) {
             return Ok(Ok(ShardReply::Leased(None)));
         }
@@ -189,7 +192,7 @@ impl ShardLeader {
         let Some(id) = (self.leases).grant(now, reign, (wanted.client, wanted.dir), fresh) else {
             return Ok(Ok(ShardReply::Leased(None)));
         };
-        let (read, left) = (StateReader::new(self.shard, store), reign.until - now);
+        let left = reign.until - now;
         let is_changing = |file| self.changing.contains_key(&file);
         split(grant::describe(read, wanted, (id, left), is_changing))
     }

@@ -1,18 +1,40 @@
-//! A request on its way through the leader, and the drafts that it has met.
+//! A request on its way through the leader, and the drafts and loans that it has met.
 
 use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CommitContent, PublishTarget, RecallRequest, ShardChange as C, ShardQuery as Q, ShardReply,
-    Touched,
+    CommitContent, LoanStage, PublishTarget, RecallRequest, ShardChange as C, ShardQuery as Q,
+    ShardReply, Touched,
 };
-use eggs_proto::{InodeId, Name, RECALL_POLL_MS, ShardId};
+use eggs_proto::{InodeId, Name, RECALL_POLL_MS, ShardId, Time};
 
 use super::recalls::WaitReason;
 use super::{RequestTicket, Turn};
+use crate::loans::excluded_by;
+use crate::state::StateReader;
 use crate::{DraftSubject, draft_owners, draft_terms};
+
+/// The state of a shard at the moment when a request arrives.
+#[derive(Clone, Copy)]
+pub struct ShardView<'a> {
+    /// The shard.
+    pub shard: ShardId,
+    /// Its state.
+    pub store: &'a dyn StoreRead,
+    /// Its steady time. An earlier time is safe: it only makes a request wait for an expired loan.
+    pub steady: Time,
+}
+
+/// The sender of a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuerySender {
+    /// A peer of this role.
+    Peer(PeerRole),
+    /// The client that holds loans under this number.
+    Holder(u64),
+}
 
 /// A request that may have to wait. The caller passes it to [`ShardLeader`](super::ShardLeader).
 #[derive(Debug)]
@@ -47,7 +69,7 @@ pub(super) struct PendingChange {
 /// What a change does to the drafts of an owner.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum DraftNews {
-    /// The owner has closed a file.
+    /// The owner has closed a file or borrowed a directory.
     Saved(u64),
     /// A draft ends, or may leave its subject.
     Left(u64),
@@ -67,33 +89,52 @@ impl PendingRequest {
     /// Queries of servers never wait: the collector must not be held up, and a server that checks a
     /// request may be what the owner waits for.
     pub fn query(
-        shard: ShardId,
-        store: &dyn StoreRead,
-        origin: PeerRole,
+        view: ShardView<'_>,
+        sender: QuerySender,
         query: &Q,
         reply: Option<&ShardReply>,
     ) -> Result<Option<Self>, Fault> {
-        let subject = match origin {
-            PeerRole::Client => subject_of(query, reply),
-            PeerRole::Server => None,
+        let holder = match sender {
+            QuerySender::Peer(PeerRole::Server) => return Ok(None),
+            QuerySender::Peer(PeerRole::Client) => None,
+            QuerySender::Holder(holder) => Some(holder),
         };
-        let met = MetDrafts::find(shard, store, [subject, None], None)?;
+        let subject = subject_of(query, reply);
+        let dir = match (&subject, query) {
+            (Some(DraftSubject::Name(dir, _) | DraftSubject::Directory(dir)), _) => Some(*dir),
+            (_, Q::Stat { inode }) => Some(*inode).filter(|inode| inode.is_directory()),
+            (_, _) => None,
+        };
+        let subjects = [subject, loan(view, dir, holder)?];
+        let met = MetDrafts::find(view.shard, view.store, subjects, None)?;
         Ok((!met.owners.is_empty()).then(|| Self::new(RequestKind::Query, met)))
     }
 
+    /// Returns true if the request has met a loan. A query that still meets one after its wait is
+    /// refused with `Locked`, so that its client asks again.
+    pub fn has_met_loan(&self) -> bool {
+        let mut subjects = self.met.subjects.iter();
+        subjects.any(|subject| matches!(subject, DraftSubject::Loan(_)))
+    }
+
     /// A change for `client`: the one in its request id, or the one that `ChangeFor` names.
-    pub fn change(
-        shard: ShardId,
-        store: &dyn StoreRead,
-        client: u64,
-        change: &C,
-    ) -> Result<Self, Fault> {
+    pub fn change(view: ShardView<'_>, client: u64, change: &C) -> Result<Self, Fault> {
+        let ShardView { shard, store, .. } = view;
+        let mut dir = excluded_by(change);
         let mut touched = Touched::by(change);
         let mut news = None;
         if let C::SaveDraft(_) | C::Commit(CommitContent { draft: Some(_), .. }) = change {
             news = Some(DraftNews::Saved(client));
         } else if let C::RenewDraft(_) | C::EndDraft(_) = change {
             news = Some(DraftNews::Left(client));
+        } else if let C::Loan(batch) = change {
+            match batch.stage {
+                LoanStage::Begin => {
+                    (dir, news) = (Some(batch.dir), Some(DraftNews::Saved(batch.holder)));
+                }
+                LoanStage::Continue => {}
+                LoanStage::End => news = Some(DraftNews::Left(batch.holder)),
+            }
         } else if let C::DestroyTransient(expired) = change
             && let Some(terms) = draft_terms(shard, store, expired.file)?
         {
@@ -102,7 +143,9 @@ impl PendingRequest {
                 touched = Touched::One(terms.place.dir); // the draft may get its name
             }
         }
-        let met = MetDrafts::find(shard, store, subjects_of(change), Some(client))?;
+        let [first, second] = subjects_of(change);
+        let subjects = [first, second, loan(view, dir, Some(client))?];
+        let met = MetDrafts::find(shard, store, subjects, Some(client))?;
         let pending = PendingChange {
             client,
             touched,
@@ -133,7 +176,7 @@ impl MetDrafts {
     fn find(
         shard: ShardId,
         store: &dyn StoreRead,
-        subjects: [Option<DraftSubject>; 2],
+        subjects: impl IntoIterator<Item = Option<DraftSubject>>,
         client: Option<u64>,
     ) -> Result<Self, Fault> {
         let mut met = Self::default();
@@ -164,6 +207,17 @@ impl MetDrafts {
             .retain(|owner| current.binary_search(owner).is_ok());
         Ok(())
     }
+}
+
+/// The loan of a directory, if it keeps this client out.
+fn loan(
+    view: ShardView<'_>,
+    dir: Option<InodeId>,
+    client: Option<u64>,
+) -> Result<Option<DraftSubject>, Fault> {
+    let Some(dir) = dir else { return Ok(None) };
+    let holder = StateReader::new(view.shard, view.store).borrower(dir, view.steady)?;
+    Ok((holder.is_some() && holder != client).then_some(DraftSubject::Loan(dir)))
 }
 
 fn named(dir: InodeId, name: &Name) -> Option<DraftSubject> {
@@ -255,6 +309,7 @@ fn subjects_of(change: &C) -> [Option<DraftSubject>; 2] {
         C::SetLocks(c) => file(c.file).filter(|_| !c.locks.is_empty()),
         C::RenewDraft(_)
         | C::EndDraft(_)
+        | C::Loan(_)
         | C::CreateTransient(_)
         | C::CreateWithExtent(_)
         | C::Reserve(_)

@@ -25,6 +25,14 @@ struct DraftBench {
     now: Instant,
 }
 
+fn view(bench: &Bench) -> ShardView<'_> {
+    ShardView {
+        shard: ROOT.shard(),
+        store: &bench.store,
+        steady: bench.now,
+    }
+}
+
 impl DraftBench {
     fn new() -> Self {
         let mut bench = Bench::new();
@@ -39,8 +47,8 @@ impl DraftBench {
     }
 
     fn query_as(&self, origin: PeerRole, query: &ShardQuery) -> Option<PendingRequest> {
-        let (store, reply) = (&self.bench.store, self.bench.query(query).ok());
-        PendingRequest::query(ROOT.shard(), store, origin, query, reply.as_ref()).unwrap()
+        let (sender, reply) = (QuerySender::Peer(origin), self.bench.query(query).ok());
+        PendingRequest::query(view(&self.bench), sender, query, reply.as_ref()).unwrap()
     }
 
     /// A lookup of `f` that has arrived, and its first step.
@@ -51,7 +59,7 @@ impl DraftBench {
     }
 
     fn change(&mut self, client: u64, change: &ShardChange) -> (PendingRequest, LeaderStep) {
-        let pending = PendingRequest::change(ROOT.shard(), &self.bench.store, client, change);
+        let pending = PendingRequest::change(view(&self.bench), client, change);
         let mut pending = pending.unwrap();
         let step = self.step(&mut pending);
         (pending, step)
@@ -100,7 +108,7 @@ impl DraftBench {
             detail: LeaseDetail::Extents,
         };
         let reign = Reign { epoch, until };
-        match (self.leader).grant(self.now, &self.bench.store, reign, &wanted) {
+        match (self.leader).grant(self.now, view(&self.bench), reign, &wanted) {
             Ok(Ok(ShardReply::Leased(lease))) => lease,
             other => panic!("{other:?}"),
         }

@@ -130,6 +130,9 @@ impl ShardState<'_> {
         self.account(id, old.as_ref(), None);
         self.list_draft(id, old.as_ref(), None)?;
         self.remove_xattrs(id)?;
+        if id.is_directory() && self.read().loan(id)?.is_some() {
+            self.put_loan(id, None);
+        }
         self.store.delete(keys::INODES, &keys::inode(id));
         Ok(())
     }

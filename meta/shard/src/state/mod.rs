@@ -12,6 +12,7 @@ mod forwards;
 mod holders;
 mod inodes;
 mod links;
+mod loans;
 mod locks;
 mod name_index;
 mod name_time;
@@ -48,6 +49,7 @@ pub(crate) use forwards::ForwardRecord;
 pub(crate) use holders::{has_reports, totals_of_file};
 pub(crate) use inodes::add;
 pub(crate) use links::References;
+pub(crate) use loans::LoanRecord;
 pub(crate) use name_index::{dentry_rows, snapshot_row};
 pub(crate) use recount::RunningRecount;
 #[cfg(test)]

@@ -7,6 +7,7 @@ mod convert;
 mod damage;
 mod draft;
 mod lease;
+mod loan;
 mod lock;
 mod place;
 mod query;
@@ -30,6 +31,7 @@ pub use convert::ConvertExtent;
 pub use damage::{FileOwners, FileStage, MarkBlocks};
 pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
 pub use lease::{Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames};
+pub use loan::{AppliedBatch, FinishedFile, LentChange, LoanBatch, LoanStage};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
 pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};
@@ -79,7 +81,7 @@ pub enum ShardRequest {
     },
     /// Asks for a lease of a directory. → `Leased`
     Lease(LeaseRequest),
-    /// Waits until another client meets a draft of the sender. → `Recall`
+    /// Waits until another client meets a draft or loan of the sender. → `Recall`
     AwaitRecall(RecallRequest),
     /// `Query` about a file, by a restricted client that says where the file is.
     QueryPlaced {
@@ -96,5 +98,12 @@ pub enum ShardRequest {
         id: RequestId,
         /// The change.
         change: ShardChange,
+    },
+    /// `Query` by the holder of a loan, which does not recall that loan.
+    QueryLent {
+        /// The holder.
+        holder: u64,
+        /// The read.
+        query: ShardQuery,
     },
 }

@@ -7,6 +7,7 @@ use super::commit::CommittedFile;
 use super::damage::FileOwners;
 use super::draft::RecallId;
 use super::lease::Lease;
+use super::loan::AppliedBatch;
 use super::lock::LockRange;
 use super::sorted::SortedPage;
 use super::versioning::SnapshotKind;
@@ -131,6 +132,8 @@ pub enum ShardReply {
     Owners(FileOwners),
     /// A page of a directory in the order of names.
     Sorted(SortedPage),
+    /// The changes in a lent directory were applied.
+    Lent(AppliedBatch),
 }
 
 variants! {
@@ -142,6 +145,7 @@ variants! {
     Dentry(Dentry)
     DentryLocked(LockedDentry)
     Directory(DirectoryInfo)
+    Lent(AppliedBatch)
     Linked(NewDentry)
     LockConflict(Option<LockRange>)
     Owners(FileOwners)

@@ -4,9 +4,9 @@
 use super::arguments::{Publish, PublishTarget};
 use super::{
     AbandonDirectory, AddName, ClearPolicy, CreateDirectory, CreateFile, CreateSymlink,
-    DetachDirectory, DiscardVersion, EndDraft, LinkDirectory, LockDentry, LockVersion, MarkDeleted,
-    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft, RestoreDentry,
-    ReviveDirectory, SaveDraft, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
+    DetachDirectory, DiscardVersion, EndDraft, LinkDirectory, LoanBatch, LockDentry, LockVersion,
+    MarkDeleted, ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, RenewDraft,
+    RestoreDentry, ReviveDirectory, SaveDraft, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
     ShardChange as C, UndeleteFile, UnlinkFile,
 };
 use crate::InodeId;
@@ -58,6 +58,7 @@ impl Touched {
             | C::DetachDirectory(DetachDirectory { dir, .. })
             | C::SettleDirectory(SettleDirectory { dir, .. })
             | C::Undelete(UndeleteFile { dir, .. })
+            | C::Loan(LoanBatch { dir, .. })
             | C::MarkDeleted(MarkDeleted { dir, .. })
             | C::DiscardVersion(DiscardVersion { dir, .. })
             | C::ReviveDirectory(ReviveDirectory { dir, .. })
@@ -184,6 +185,7 @@ impl Touched {
             | C::SettleAbandoned(_)
             | C::MarkBlocks(_)
             | C::DiscardUnnamed(_)
+            | C::Loan(_)
             | C::MarkDeleted(_)
             | C::DiscardVersion(_) => None,
         };

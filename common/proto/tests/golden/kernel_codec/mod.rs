@@ -76,7 +76,7 @@ fn the_kernel_codec_is_current() {
     }
     trace! {
         FilePlace Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
-        EditPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
+        EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
         ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
         RegistryReply CallError

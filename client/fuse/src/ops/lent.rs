@@ -1,0 +1,172 @@
+//! Creating, removing and renaming files in a borrowed directory (ADR 83).
+//!
+//! Only changes that the shard cannot refuse happen in memory. All others go to the cluster.
+
+use std::sync::Arc;
+
+use eggs_client::FileWriter;
+use eggs_open_file::DirectoryLoan;
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{FinishedFile, Replace};
+use eggs_proto::{ContentStamp, InodeId, Xattr};
+
+use crate::attr::node;
+use crate::cluster::{RenameRequest, told};
+use crate::errno::{Errno, FsResult};
+use crate::file_system::FileSystem;
+use crate::loans::{HeldLoan, LENT_FILE_BYTES_MAX, LoanUse};
+use crate::node::{FileNode, FileState};
+use crate::store::new_attributes;
+
+/// What ties a new file to the loan of its directory.
+pub(crate) struct LentFile {
+    pub(crate) loan: Arc<HeldLoan>,
+    /// Whether only the loan keeps other hosts from its name, which it has created with `O_EXCL`.
+    pub(crate) owes_reservation: bool,
+}
+
+impl FileSystem {
+    /// Borrows the directory of a name that is free.
+    pub(super) async fn borrow_name(self: &Arc<Self>, place: &EntryName) -> Option<LoanUse> {
+        let used = self.borrow(place.dir).await?;
+        self.plain_name(place).await?.is_none().then_some(used)
+    }
+
+    /// Removes a file in memory. Returns `None` if the cluster has to.
+    pub(super) async fn unlink_lent(self: &Arc<Self>, place: &EntryName) -> Option<()> {
+        let used = self.borrow(place.dir).await?;
+        self.plain_name(place).await??;
+        let unlink = |core: &mut DirectoryLoan| core.unlink(place.name.clone());
+        used.loan.change(unlink).map(drop)
+    }
+
+    /// Renames a file in memory. Returns `None` if the cluster has to.
+    pub(super) async fn rename_lent(self: &Arc<Self>, rename: &RenameRequest) -> Option<()> {
+        let (source, target) = (&rename.source, &rename.target);
+        if source.dir != target.dir {
+            return None;
+        }
+        let used = self.borrow(source.dir).await?;
+        let inode = self.plain_name(source).await??;
+        let replaced = self.plain_name(target).await?;
+        let is_certain = match rename.replace {
+            Replace::Files => true,
+            Replace::Never => replaced.is_none() && !used.loan.has_reservations(),
+            Replace::Exchange => false,
+        };
+        let (source, target) = (source.name.clone(), target.name.clone());
+        let rename = |core: &mut DirectoryLoan| core.rename(source, target, inode);
+        is_certain.then(|| used.loan.change(rename))?.map(drop)
+    }
+
+    /// What a name stands for: nothing, or a file with one name that no program here writes.
+    /// Returns `None` for anything else.
+    async fn plain_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
+        self.must_be_free(place).ok()?;
+        let found = match self.loans.name(place) {
+            Some(None) => return Some(None),
+            Some(Some(inode)) if self.queued_file(inode).is_some() => return Some(Some(inode)),
+            Some(Some(inode)) => self.cluster.stat(inode).await.ok()?,
+            None => {
+                // A lookup would recall the draft of such a writer.
+                let known = self.names.lock().inode(place);
+                known.is_none_or(|it| !self.has_writers(it)).then_some(())?;
+                match self.cluster.lookup(place).await {
+                    Err(Errno::NOENT) => return Some(None),
+                    found => found.ok()?,
+                }
+            }
+        };
+        let is_plain = !found.inode.is_directory() && found.links == 1;
+        (is_plain && !self.has_writers(found.inode)).then_some(Some(found.inode))
+    }
+
+    fn has_writers(&self, inode: InodeId) -> bool {
+        let nodes = self.files.nodes_of(inode);
+        nodes.iter().any(|node| node.view.lock().writers > 0)
+    }
+
+    /// The attributes of a closed file that waits for its batch.
+    pub(super) fn queued_file(&self, inode: InodeId) -> Option<eggs_proto::Attributes> {
+        let node = self.files.get(node(inode))?;
+        let view = node.view.lock();
+        view.attributes.filter(|_| view.is_queued)
+    }
+
+    /// From now on a new file is stored and protected as in any other directory.
+    pub(crate) async fn leave_loan(&self, file: &mut FileState) {
+        file.core.stop_deferring();
+        let owes = file.lent.take().is_some_and(|lent| lent.owes_reservation);
+        if owes && file.core.is_new() {
+            self.loans.drain(file.place.dir).await;
+            if let Some(transient) = file.content.transient() {
+                let reserved = transient.reserve_name(&file.place.name).await;
+                file.is_exclusive = reserved.map_err(told).is_ok();
+            }
+        }
+    }
+
+    /// Queues a closed file, uploads it, and waits for its batch.
+    pub(crate) async fn publish(
+        &self,
+        node: &FileNode,
+        file: &mut FileState,
+    ) -> FsResult<ContentStamp> {
+        let (loan, inode) = (
+            file.lent.take().ok_or(Errno::IO)?.loan,
+            file.attributes.inode,
+        );
+        let mut writer = file.content.inode.take().ok_or(Errno::IO)?;
+        let published = async {
+            node.view.lock().is_queued = true;
+            let queue = |core: &mut DirectoryLoan| core.publish(file.place.name.clone(), inode);
+            let number = loan.change(queue).ok_or(Errno::IO)?;
+            // The queue now has its name, and its place among the other changes.
+            self.files.leave_name(&file.place, node);
+            file.closing = None;
+            let finished = finish(file, &mut writer).await;
+            let finished = finished.inspect_err(|errno| loan.note_failure(*errno));
+            loan.change(|core| core.uploaded(number, finished.ok()));
+            self.loans.wait_for(&loan, number).await
+        };
+        let published = published.await;
+        node.view.lock().is_queued = false;
+        if let Err(errno) = published {
+            file.content.inode = Some(writer);
+            return Err(errno);
+        }
+        writer.settle();
+        let content = file.attributes.content();
+        file.content.base = Some(self.cluster.client.reader(inode, None, content));
+        Ok(content)
+    }
+}
+
+impl FileState {
+    /// A large file is stored when it is closed, so that the queue needs little memory.
+    pub(super) fn defer_only_if_small(&mut self) {
+        let is_unsent = self
+            .content
+            .inode
+            .as_ref()
+            .is_some_and(FileWriter::is_empty);
+        if !is_unsent || self.core.size() > LENT_FILE_BYTES_MAX {
+            self.core.stop_deferring();
+        }
+    }
+}
+
+async fn finish(file: &mut FileState, writer: &mut FileWriter) -> FsResult<FinishedFile> {
+    file.content.upload(&file.core, None, writer).await?;
+    for (name, value) in file.xattrs.clone() {
+        writer
+            .set_xattr(Xattr { name, value })
+            .await
+            .map_err(told)?;
+    }
+    Ok(FinishedFile {
+        content: writer.new_content().await.map_err(told)?,
+        attributes: new_attributes(&file.attributes),
+        ctime: file.attributes.ctime,
+    })
+}

@@ -1,0 +1,67 @@
+//! Which requests a loan keeps out of its directory (ADR 83).
+//!
+//! The leader recalls the loan for such a request. But a request may pass the leader just before
+//! the loan begins, so the state machine checks each change again.
+//!
+//! **Invariant:** between two batches of a loan, only its holder changes the names in the
+//! directory, apart from names that a transaction had locked before.
+
+use eggs_machine::{Fault, StoreRead};
+use eggs_proto::shard::{ShardChange as C, Touched};
+use eggs_proto::{InodeId, Refusal, ShardId};
+
+use crate::result::OpResult;
+use crate::state::{ShardState, StateReader};
+use crate::{LeaderDecision, ShardCommand};
+
+/// The directory that must not be lent to another client while this change is applied.
+pub(crate) fn excluded_by(change: &C) -> Option<InodeId> {
+    match (change, Touched::by(change)) {
+        (C::ReserveName(reserve), _) => Some(reserve.dir),
+        // These finish what has begun before the loan. A batch checks its loan itself.
+        (
+            C::ReleaseDentry(_)
+            | C::RestoreDentry(_)
+            | C::SettleDirectory(_)
+            | C::AbandonDirectory(_)
+            | C::RemoveDirectory(_)
+            | C::Loan(_),
+            _,
+        )
+        | (_, Touched::None | Touched::Any) => None,
+        (_, Touched::One(dir)) => Some(dir),
+    }
+}
+
+impl ShardCommand {
+    /// Notes for which client the change is made, if that client holds a loan that would keep it
+    /// out.
+    pub fn on_behalf_of(
+        mut self,
+        client: u64,
+        (shard, store): (ShardId, &dyn StoreRead),
+    ) -> Result<Self, Fault> {
+        let loan = excluded_by(&self.change).map(|dir| StateReader::new(shard, store).loan(dir));
+        if (loan.transpose()?.flatten()).is_some_and(|loan| loan.holder == client) {
+            self.decision = LeaderDecision::ForHolder(client, Box::new(self.decision));
+        }
+        Ok(self)
+    }
+}
+
+impl ShardState<'_> {
+    /// Refuses a change in a directory that is lent to another client than `holder`. After its
+    /// deadline, the change ends the loan instead.
+    pub(crate) fn respect_loan(&mut self, change: &C, holder: Option<u64>) -> OpResult<()> {
+        let Some(dir) = excluded_by(change) else {
+            return Ok(());
+        };
+        match self.read().loan(dir)? {
+            Some(loan) if Some(loan.holder) == holder => {}
+            Some(loan) if self.steady < loan.deadline => return Err(Refusal::Locked.into()),
+            Some(_) => self.put_loan(dir, None),
+            None => {}
+        }
+        Ok(())
+    }
+}
