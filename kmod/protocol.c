@@ -1390,6 +1390,19 @@ void wire_get_edit_policy(struct eggs_reader *r, struct wire_edit_policy *v)
 	}
 }
 
+void wire_get_durability_policy(struct eggs_reader *r, struct wire_durability_policy *v)
+{
+	v->kind = eggs_get_int(r, 32);
+	switch (v->kind) {
+	case wire_durability_policy_is_close:
+		break;
+	case wire_durability_policy_is_fsync:
+		break;
+	default:
+		eggs_reader_fail(r);
+	}
+}
+
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 {
 	v->kind = eggs_get_int(r, 32);
@@ -1414,6 +1427,9 @@ void wire_get_policy(struct eggs_reader *r, struct wire_policy *v)
 		break;
 	case wire_policy_is_edit:
 		wire_get_edit_policy(r, &v->edit);
+		break;
+	case wire_policy_is_durability:
+		wire_get_durability_policy(r, &v->durability);
 		break;
 	default:
 		eggs_reader_fail(r);

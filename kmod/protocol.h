@@ -205,6 +205,7 @@ enum {
 	wire_shard_request_is_await_recall = 5,
 	wire_shard_request_is_query_placed = 6,
 	wire_shard_request_is_change_placed = 7,
+	wire_shard_request_is_query_lent = 8,
 };
 
 struct wire_shard_request {
@@ -911,6 +912,7 @@ enum {
 	wire_shard_change_is_discard_unnamed = 61,
 	wire_shard_change_is_mark_deleted = 62,
 	wire_shard_change_is_discard_version = 63,
+	wire_shard_change_is_loan = 64,
 };
 
 struct wire_shard_change {
@@ -1324,6 +1326,16 @@ struct wire_edit_policy {
 void wire_get_edit_policy(struct eggs_reader *r, struct wire_edit_policy *v);
 
 enum {
+	wire_durability_policy_is_close = 0,
+	wire_durability_policy_is_fsync = 1,
+};
+
+struct wire_durability_policy {
+	u32 kind;
+};
+void wire_get_durability_policy(struct eggs_reader *r, struct wire_durability_policy *v);
+
+enum {
 	wire_policy_is_snapshot = 0,
 	wire_policy_is_extent = 1,
 	wire_policy_is_class = 2,
@@ -1331,6 +1343,7 @@ enum {
 	wire_policy_is_inlined = 4,
 	wire_policy_is_age = 5,
 	wire_policy_is_edit = 6,
+	wire_policy_is_durability = 7,
 };
 
 struct wire_policy {
@@ -1343,6 +1356,7 @@ struct wire_policy {
 		struct wire_inline_policy inlined;
 		struct wire_age_policy age;
 		struct wire_edit_policy edit;
+		struct wire_durability_policy durability;
 	};
 };
 void wire_get_policy(struct eggs_reader *r, struct wire_policy *v);
@@ -1438,6 +1452,7 @@ enum {
 	wire_shard_reply_is_watched = 31,
 	wire_shard_reply_is_owners = 32,
 	wire_shard_reply_is_sorted = 33,
+	wire_shard_reply_is_lent = 34,
 };
 
 struct wire_shard_reply {

@@ -1,4 +1,4 @@
-//! Three mounts borrow one directory from each other, from one seed (ADR 83).
+//! Three mounts borrow one directory from each other, from one seed (ADR 85).
 //!
 //! [`DirectoryLoan`], the leader and the shard machine decide. Between any two of their actions a
 //! mount may pause or die, a reply may be lost, and another leader may take over.

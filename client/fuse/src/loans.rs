@@ -1,5 +1,5 @@
 //! The directories that this mount has borrowed, and the task that sends the batches of each
-//! (ADR 83). [`DirectoryLoan`] decides what is sent.
+//! (ADR 85). [`DirectoryLoan`] decides what is sent.
 //!
 //! **Invariant:** a request that changes or lists a borrowed directory in the cluster first waits
 //! for the changes that were queued before it.

@@ -101,6 +101,9 @@ impl OpenFile {
     /// a `close` or `fsync` has acknowledged does not vanish with the draft.
     pub fn prepare_resize(&mut self, size: u64) {
         let is_new = self.is_new();
+        // Another host may have filled the empty file. Its bytes have to be cut off, too.
+        let is_stored = self.naming == FileNaming::Shown && self.draft.is_none();
+        self.reloads |= size == 0 && self.size() == 0 && is_stored && self.unsaved.is_none();
         match &mut self.replacement {
             Some(old) if size == 0 && self.draft.is_some() && self.base.is_some_and(has_bytes) => {
                 if old.at_deadline(is_new) == DraftFate::Show {

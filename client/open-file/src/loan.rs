@@ -1,5 +1,5 @@
 //! The changes that a mount has made in a borrowed directory, and that the shard does not have yet
-//! (ADR 83).
+//! (ADR 85).
 //!
 //! The caller passes the time, from one clock that also runs while the machine sleeps.
 //!
@@ -32,6 +32,8 @@ pub struct DirectoryLoan {
     queue: VecDeque<QueuedChange>,
     /// The number of changes that the shard has applied.
     applied: u64,
+    /// The last file that was queued, as long as it has its first name and so replaces no file.
+    last_published: Option<ChangeNumber>,
     /// The batch under way.
     sent: Option<SentBatch>,
 }
@@ -77,6 +79,7 @@ impl DirectoryLoan {
             has_reservations: true,
             queue: VecDeque::new(),
             applied: 0,
+            last_published: None,
             sent: None,
         }
     }
@@ -106,7 +109,8 @@ impl DirectoryLoan {
     /// Queues a closed file under a free name. [`DirectoryLoan::uploaded`] must follow. Returns
     /// `None` if the loan is over.
     pub fn publish(&mut self, name: Name, inode: InodeId) -> Option<ChangeNumber> {
-        self.push(QueuedChange::Uploading(name, inode))
+        self.last_published = self.push(QueuedChange::Uploading(name, inode));
+        self.last_published
     }
 
     /// The content of a queued file is stored, or with `None` it cannot be.
@@ -136,15 +140,17 @@ impl DirectoryLoan {
     /// is over.
     pub fn rename(&mut self, source: Name, target: Name, inode: InodeId) -> Option<ChangeNumber> {
         let is_unsent = self.queue.len() > self.sent.map_or(0, |sent| sent.changes);
+        let is_first_name = self.last_published == Some(self.last());
         if let Some(
             QueuedChange::Uploading(name, _)
             | QueuedChange::Ready(LentChange::Publish { name, .. }),
         ) = self.queue.back_mut()
             && *name == source
             && is_unsent
+            && is_first_name
         {
             *name = target;
-            return Some(self.last());
+            return self.last_published.take();
         }
         self.push(QueuedChange::Ready(LentChange::Rename {
             source,

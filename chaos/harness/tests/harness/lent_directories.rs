@@ -1,4 +1,4 @@
-//! Directories with the policy `durability fsync` (ADR 83).
+//! Directories with the policy `durability fsync` (ADR 85).
 
 use anyhow::Result;
 use eggs_harness::{ClusterOptions, ExtraMount, TestCluster};

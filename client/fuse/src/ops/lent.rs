@@ -1,4 +1,4 @@
-//! Creating, removing and renaming files in a borrowed directory (ADR 83).
+//! Creating, removing and renaming files in a borrowed directory (ADR 85).
 //!
 //! Only changes that the shard cannot refuse happen in memory. All others go to the cluster.
 

@@ -10,6 +10,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, InodeId, Name};
 use fuser::INodeNo;
+use futures::future::OptionFuture;
 
 use super::{LentFile, SeenAttributes};
 use crate::attr::{inode, node};
@@ -270,14 +271,11 @@ impl FileSystem {
             .cluster
             .client
             .create(dir, new, &place.name.to_string());
-        let attributes = made(writer.reserve().await.map_err(told)?, 0, new);
+        let may_defer = how != NewFile::Nameless && write_mode(flags) != Some(WriteMode::Append);
+        let borrowing = OptionFuture::from(may_defer.then(|| self.borrow_name(&place)));
+        let (reserved, lent) = tokio::join!(writer.reserve(), borrowing);
+        let (attributes, lent) = (made(reserved.map_err(told)?, 0, new), lent.flatten());
         let is_exclusive = flags & libc::O_EXCL != 0;
-        let lent = match write_mode(flags) {
-            Some(WriteMode::WriteOnly | WriteMode::ReadWrite) if how != NewFile::Nameless => {
-                self.borrow_name(&place).await
-            }
-            Some(_) | None => None,
-        };
         let owes_reservation =
             is_exclusive && lent.as_ref().is_some_and(|it| !it.loan.has_reservations());
         let is_exclusive = is_exclusive && !owes_reservation;

@@ -78,6 +78,7 @@ fn files_and_policies() {
             Inline 0401
             Age 050101
             Edit 0602
+            Durability 0701
         "#]]
     );
     pin!(
@@ -100,6 +101,7 @@ fn files_and_policies() {
             Inline 04
             Age 05
             Edit 06
+            Durability 07
         "#]]
     );
 }

@@ -174,6 +174,7 @@ fn shard_replies() {
             Watched 1f00
             Owners 2002018186808080808008
             Sorted 2181868080808080081112021314152c2e3032818680808080800801010101016e0181868080808080081a0001010201
+            Lent 22010102
         "#]]
     );
 }
@@ -216,6 +217,7 @@ fn parts_of_shard_messages() {
             AwaitRecall 05080107
             QueryPlaced 06008184808080808004016e0c
             ChangePlaced 0701040607158184808080808004
+            QueryLent 08080c
         "#]]
     );
     pin!(
