@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use eggs_client::ClientError;
 use eggs_open_file::{ChangeNumber, DirectoryLoan, LOAN_RENEWAL};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{DurabilityPolicy, FileTime, InodeId, ShardId};
@@ -219,16 +220,22 @@ impl MountLoans {
 }
 
 impl FileSystem {
-    /// Borrows a directory if its policy allows that. With `None` the caller asks the cluster.
-    pub(crate) async fn borrow(self: &Arc<Self>, dir: InodeId) -> Option<LoanUse> {
-        let (client, loans) = (&self.cluster.client, &self.loans);
+    /// Returns true if the policy of a directory and the identity of the mount allow a loan.
+    pub(crate) async fn may_borrow(&self, dir: InodeId) -> FsResult<bool> {
+        let client = &self.cluster.client;
         if client.identity().is_some() {
-            return None;
+            return Ok(false);
         }
-        let policies = client.policies(self.cluster.inside(dir)).await.ok()?;
-        if policies.durability != DurabilityPolicy::Fsync {
-            return None;
+        match client.policies(self.cluster.inside(dir)).await {
+            Ok(policies) => Ok(policies.durability == DurabilityPolicy::Fsync),
+            Err(ClientError::Refused(_)) => Ok(false),
+            Err(error) => Err(told(error)),
         }
+    }
+
+    /// Borrows such a directory, or goes on using it. With `None` the caller asks the cluster.
+    pub(crate) async fn borrow(self: &Arc<Self>, dir: InodeId) -> Option<LoanUse> {
+        let loans = &self.loans;
         // A quota that refused a batch would lose changes that programs take for done.
         let room = 2 * BACKLOG_MAX as u64;
         let checked = (self.cluster).check_quota(dir, room * LENT_FILE_BYTES_MAX, room);

@@ -23,6 +23,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
         "only after a restore: meta/shard/src/relink",
     ),
     ("SetLocks", "locks.rs"),
+    ("Loan", "only batches of other changes: chaos/mount-sim"),
     ("WatchFiles", "only for files of other shards: chaos/sim"),
     (
         "SettleAbandoned",

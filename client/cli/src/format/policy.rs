@@ -220,6 +220,7 @@ mod tests {
                 "inline: up to 4K",
                 "hdd: not by age",
                 "edit: append",
+                "durability: close",
             ]
         );
     }

@@ -75,6 +75,7 @@ const CHANGES: &[(&str, Sender)] = &[
     ("ConvertExtent", Library("write/convert.rs")),
     ("RelinkExtent", Library("write/refill.rs")),
     ("DiscardUnnamed", Other("`eggscli meta sweep`")),
+    ("Loan", Library("namespace/loan.rs")),
     ("SetLocks", Library("namespace/locks.rs")),
     ("Commit", Library("write/commit.rs")),
     ("SaveDraft", Library("write/draft.rs")),

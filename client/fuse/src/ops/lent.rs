@@ -40,12 +40,9 @@ impl FileSystem {
         used.loan.change(unlink).map(drop)
     }
 
-    /// Renames a file in memory. Returns `None` if the cluster has to.
+    /// Renames a file within its directory, in memory. Returns `None` if the cluster has to.
     pub(super) async fn rename_lent(self: &Arc<Self>, rename: &RenameRequest) -> Option<()> {
         let (source, target) = (&rename.source, &rename.target);
-        if source.dir != target.dir {
-            return None;
-        }
         let used = self.borrow(source.dir).await?;
         let inode = self.plain_name(source).await??;
         let replaced = self.plain_name(target).await?;

@@ -97,7 +97,7 @@ impl FileSystem {
             None => {
                 let known = self.names.lock().inode(&place);
                 self.gates.before(known.as_slice()).wait().await;
-                if self.unlink_lent(&place).await.is_none() {
+                if !self.may_borrow(place.dir).await? || self.unlink_lent(&place).await.is_none() {
                     self.loans.drain(place.dir).await;
                     self.cluster.unlink(&place).await?;
                     self.count_links(known).await;
@@ -115,7 +115,8 @@ impl FileSystem {
             return Ok(());
         }
         self.gates.before(&[source.dir, target.dir]).wait().await;
-        if self.rename_lent(&rename).await.is_some() {
+        let may_borrow = source.dir == target.dir && self.may_borrow(source.dir).await?;
+        if may_borrow && self.rename_lent(&rename).await.is_some() {
             self.names.lock().renamed(source, target.clone());
             return Ok(());
         }

@@ -271,7 +271,9 @@ impl FileSystem {
             .cluster
             .client
             .create(dir, new, &place.name.to_string());
-        let may_defer = how != NewFile::Nameless && write_mode(flags) != Some(WriteMode::Append);
+        let may_defer = how != NewFile::Nameless
+            && write_mode(flags) != Some(WriteMode::Append)
+            && self.may_borrow(place.dir).await?;
         let borrowing = OptionFuture::from(may_defer.then(|| self.borrow_name(&place)));
         let (reserved, lent) = tokio::join!(writer.reserve(), borrowing);
         let (attributes, lent) = (made(reserved.map_err(told)?, 0, new), lent.flatten());
