@@ -332,7 +332,8 @@ impl FileSystem {
         true
     }
 
-    fn note_loss(&self, dir: InodeId, changes: usize, errno: Errno) {
+    /// Tells the log, the metrics and the next `fsync` of a directory that changes are lost.
+    pub(crate) fn note_loss(&self, dir: InodeId, changes: usize, errno: Errno) {
         mount_metrics::count_lost_changes(changes);
         let names = self.names.lock();
         let path = names.last_place(node(dir)).map(|place| names.path(place));

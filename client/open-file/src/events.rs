@@ -198,6 +198,12 @@ impl OpenFile {
         }
     }
 
+    /// A file that was created with `O_EXCL` has lost its loan before it could reserve its name. It
+    /// must not replace a file that another host has created meanwhile.
+    pub fn missed_reservation(&mut self) {
+        self.needs_free_name = true;
+    }
+
     /// Another host has taken the name of a new file since its draft was saved. Joining that file
     /// in a `close` keeps the last RELEASE a single step, which a recall can wait for.
     pub fn lost_name(&mut self) {

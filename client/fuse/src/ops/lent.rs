@@ -100,6 +100,9 @@ impl FileSystem {
                 let reserved = transient.reserve_name(&file.place.name).await;
                 file.is_exclusive = reserved.map_err(told).is_ok();
             }
+            if !file.is_exclusive {
+                file.core.missed_reservation();
+            }
         }
     }
 
@@ -117,7 +120,10 @@ impl FileSystem {
         let published = async {
             node.view.lock().is_queued = true;
             let queue = |core: &mut DirectoryLoan| core.publish(file.place.name.clone(), inode);
-            let number = loan.change(queue).ok_or(Errno::IO)?;
+            let Some(number) = loan.change(queue) else {
+                self.note_loss(file.place.dir, 1, Errno::IO);
+                return Err(Errno::IO);
+            };
             // The queue now has its name, and its place among the other changes.
             self.files.leave_name(&file.place, node);
             file.closing = None;
