@@ -362,6 +362,11 @@ impl FileSystem {
                 break;
             }
         }
+        // A closed file belongs in the queue. Otherwise it could outlast the loss of earlier ones.
+        if !self.files.new_nodes(dir).is_empty() {
+            self.read_kernel_queue().await;
+            self.gates.before(&[dir]).wait().await;
+        }
         let _alone = loan.operations.write().await;
         loan.state.lock().core.recall();
         let open = self.files.new_nodes(dir).into_iter().map(async |node| {

@@ -83,7 +83,6 @@ fn a_silent_holder_loses_only_a_suffix_and_fsync_says_so() -> Result<()> {
             mkdir $A/$round
             echo synced > $A/$round/0; sync $A/$round
             for n in $(seq 40); do printf %9000d $n > $A/$round/$n; done
-            test -e $A/$round/40 # the mount has seen the last close
             kill -STOP $PID
             echo other > $B/$round/other
             kept=$(($(ls $B/$round | wc -l) - 2))
