@@ -32,7 +32,8 @@ pub(crate) struct KeptDraft {
     _keeper: AbortOnDropHandle<()>,
 }
 
-/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or loan needs it.
+/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or loan needs
+/// it.
 #[derive(Default)]
 pub(crate) struct RecallListeners(Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>);
 

@@ -29,7 +29,8 @@ use crate::mount_metrics;
 
 /// Most borrowed directories.
 const LOANS_MAX: usize = 256;
-/// Programs wait while the shards lack so many changes. That bounds memory, and the time of a recall.
+/// Programs wait while the shards lack so many changes. That bounds memory, and the time of a
+/// recall.
 const BACKLOG_MAX: usize = 128;
 /// Larger files are stored when they are closed, in bytes.
 pub(crate) const LENT_FILE_BYTES_MAX: u64 = 1 << 20;

@@ -6,7 +6,8 @@
 //! **Invariant:** batches have the changes in the order in which programs made them, and one batch
 //! is under way at a time. So the shard always has a prefix of them.
 //!
-//! **Invariant:** the loan takes new operations only while no other client can change the directory.
+//! **Invariant:** the loan takes new operations only while no other client can change the
+//! directory.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;

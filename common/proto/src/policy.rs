@@ -117,7 +117,7 @@ pub enum EditPolicy {
 pub enum DurabilityPolicy {
     /// Before `close`, `unlink` or `rename` returns.
     Close,
-    /// A moment later, and before `fsync` returns. A mount borrows the directory for that (ADR 83).
+    /// A moment later, and before `fsync` returns. A mount borrows the directory for that (ADR 85).
     Fsync,
 }
 

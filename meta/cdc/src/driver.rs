@@ -196,8 +196,8 @@ impl TransactionDriver {
         })
     }
 
-    /// Reports the result of a step next, unless the log need not have it. Returns what comes before
-    /// that.
+    /// Reports the result of a step next, unless the log need not have it. Returns what comes
+    /// before that.
     fn take_outcome(
         &mut self,
         outcome: StepOutcome,

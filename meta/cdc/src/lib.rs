@@ -6,8 +6,8 @@
 //! entry moves the transaction on. [`TransactionDriver`] decides this order, and
 //! [`DrivenTransactions`] which transactions need a driver.
 //!
-//! Where the next step depends only on a success, the leader sends it at once, and reports only that
-//! one. A new leader repeats both steps, and gets the same replies.
+//! Where the next step depends only on a success, the leader sends it at once, and reports only
+//! that one. A new leader repeats both steps, and gets the same replies.
 //!
 //! The state holds everything about a transaction. So a new leader continues where the old one
 //! stopped.

@@ -1,4 +1,4 @@
-//! Which requests a loan keeps out of its directory (ADR 83).
+//! Which requests a loan keeps out of its directory (ADR 85).
 //!
 //! The leader recalls the loan for such a request. But a request may pass the leader just before
 //! the loan begins, so the state machine checks each change again.

@@ -1,4 +1,4 @@
-//! Borrowing directories (ADR 83). `eggs-open-file` has the rules for the holder.
+//! Borrowing directories (ADR 85). `eggs-open-file` has the rules for the holder.
 
 use std::collections::HashMap;
 

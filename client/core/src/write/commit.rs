@@ -196,8 +196,8 @@ impl FileWriter {
         Ok(committed.attributes)
     }
 
-    /// Uploads the remaining bytes, except those that fit into the last request. A caller that sends
-    /// that request itself calls [`FileWriter::settle`] when the shard has accepted it.
+    /// Uploads the remaining bytes, except those that fit into the last request. A caller that
+    /// sends that request itself calls [`FileWriter::settle`] when the shard has accepted it.
     pub async fn new_content(&mut self) -> Result<NewContent, ClientError> {
         self.check_open()?;
         let inline = self.fits_inline().await?;

@@ -169,7 +169,8 @@ fn check_touched(
         if touched != Touched::One(*dir) {
             let attributes = after.get(dir).map(|lease| lease.attributes);
             assert_eq!(attributes, Some(seen.attributes), "{change:?}");
-            // A commit that leaves an old version changes the time of the name without ending leases.
+            // A commit that leaves an old version changes the time of the name without ending
+            // leases.
             let key = |leased: &LeasedName| (leased.name.clone(), leased.inode);
             let keys = |names: &Vec<LeasedName>| names.iter().map(key).collect::<Vec<_>>();
             let (old, new) = (old.as_ref().map(keys), new.as_ref().map(keys));

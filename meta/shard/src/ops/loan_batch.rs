@@ -1,4 +1,4 @@
-//! Begins, renews or ends the loan of a directory, and applies the changes of its holder (ADR 83).
+//! Begins, renews or ends the loan of a directory, and applies the changes of its holder (ADR 85).
 //!
 //! All names of one command get the same time, and a time identifies a version of a name. So a
 //! batch changes each name at most once.

@@ -1,8 +1,9 @@
-//! Loans of directories (ADR 83).
+//! Loans of directories (ADR 85).
 //!
 //! The holder of a loan creates, removes and renames files in its memory, and sends these changes
-//! in ordered batches. A request of another client makes the leader recall the loan, and waits until
-//! it has ended. A silent holder delays such a request by at most [`LOAN_MS`](crate::LOAN_MS).
+//! in ordered batches. A request of another client makes the leader recall the loan, and waits
+//! until it has ended. A silent holder delays such a request by at most
+//! [`LOAN_MS`](crate::LOAN_MS).
 
 use serde::{Deserialize, Serialize};
 
