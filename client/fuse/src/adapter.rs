@@ -226,7 +226,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Rmdir, req);
         let place = take!(entry_name(parent, name), reply);
         self.caller(req);
-        self.later(request, &[], |fs| async move {
+        self.later(request, &[place.dir], |fs| async move {
             answer_empty(reply, fs.remove_directory(place).await);
         });
     }
@@ -564,7 +564,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Fsyncdir, req);
         let inode = take!(inode(ino), reply);
         self.at_once(request, &[inode], |fs| async move {
-            answer_empty(reply, fs.loans.report(inode));
+            answer_empty(reply, fs.sync_directory(inode).await);
         });
     }
 

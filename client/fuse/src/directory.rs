@@ -13,7 +13,7 @@ use eggs_proto::{Attributes, InodeId, Name, NameHash, Time};
 
 use crate::cluster::Cluster;
 use crate::errno::FsResult;
-use crate::open_files::OpenFiles;
+use crate::file_system::FileSystem;
 
 /// Entries fetched at once.
 const FETCH: u32 = 1000;
@@ -64,7 +64,7 @@ impl OpenDirectory {
     /// Hands out entries after `offset`, each with its own offset, until `take` refuses one.
     pub(crate) async fn read(
         &self,
-        (cluster, files): (&Cluster, &OpenFiles),
+        fs: &FileSystem,
         offset: u64,
         mut take: impl FnMut(u64, DirectoryItem<'_>) -> ItemTaken + Send,
     ) -> FsResult<()> {
@@ -99,9 +99,10 @@ impl OpenDirectory {
                 return Ok(());
             }
             let from = cursor.after.clone();
-            // Taken first: a file that is shown meanwhile is in one of the two.
-            let new_files = files.in_directory(self.dir);
-            cursor.fetch(cluster, self.dir).await?;
+            // Taken first: a file that is queued or shown meanwhile is in one of the two.
+            let new_files = fs.files.in_directory(self.dir);
+            fs.loans.drain(self.dir).await;
+            cursor.fetch(&fs.cluster, self.dir).await?;
             cursor.merge(new_files, from.as_ref());
         }
     }

@@ -32,6 +32,8 @@ const LOANS_MAX: usize = 256;
 /// Programs wait while the shards lack so many changes. That bounds memory, and the time of a
 /// recall.
 const BACKLOG_MAX: usize = 128;
+/// A directory with so many open new files stores further ones when they are closed.
+pub(crate) const LENT_OPEN_MAX: usize = 64;
 /// Larger files are stored when they are closed, in bytes.
 pub(crate) const LENT_FILE_BYTES_MAX: u64 = 1 << 20;
 /// How long a change waits for others to share its batch, unless a request waits for it.
@@ -57,7 +59,7 @@ struct LoanTables {
     shunned: HashMap<InodeId, Instant>,
     /// Directories that have lost changes since their last `fsync`, with the reason.
     losses: HashMap<InodeId, Errno>,
-    /// Set if further directories have. Then each `fsync` of a directory fails.
+    /// Set if further directories have. Then `fsync` fails for each one with the policy.
     has_further_losses: bool,
 }
 
@@ -113,6 +115,14 @@ impl HeldLoan {
         self.state.lock().errno = errno;
     }
 
+    /// Sends the queued changes without waiting for more. Returns the last of them.
+    pub(crate) fn hurry(&self) -> ChangeNumber {
+        let mut state = self.state.lock();
+        state.awaited = state.core.last();
+        self.news.notify_one();
+        state.awaited
+    }
+
     fn is_urgent(&self) -> bool {
         let state = self.state.lock();
         state.awaited > state.core.applied()
@@ -151,28 +161,17 @@ impl MountLoans {
     /// Waits until the changes of a directory are durable or lost.
     pub(crate) async fn drain(&self, dir: InodeId) {
         let Some(loan) = self.get(dir) else { return };
-        let last = {
-            let mut state = loan.state.lock();
-            state.awaited = state.core.last();
-            state.awaited
-        };
-        loan.news.notify_one();
-        let _told_by_fsync = self.wait_for(&loan, last).await;
+        let _told_by_fsync = self.wait_for(&loan, loan.hurry()).await;
     }
 
-    /// Fails if a directory has lost changes since its last `fsync`.
-    pub(crate) fn check(&self, dir: InodeId) -> FsResult<()> {
-        let tables = self.tables.lock();
-        let unknown = tables.has_further_losses.then_some(Errno::IO);
-        let lost = tables.losses.get(&dir).copied().or(unknown);
-        lost.map_or(Ok(()), Err)
+    /// Returns why a directory has lost changes since the last call, if it has.
+    pub(crate) fn take_loss(&self, dir: InodeId) -> Option<Errno> {
+        self.tables.lock().losses.remove(&dir)
     }
 
-    /// The same for an `fsync` of the directory, which reports a loss once.
-    pub(crate) fn report(&self, dir: InodeId) -> FsResult<()> {
-        let checked = self.check(dir);
-        self.tables.lock().losses.remove(&dir);
-        checked
+    /// Returns true if more directories have lost changes than the mount can remember.
+    pub(crate) fn has_further_losses(&self) -> bool {
+        self.tables.lock().has_further_losses
     }
 
     /// Returns the directories that `is_meant` selects, and waits for that.
@@ -364,18 +363,18 @@ impl FileSystem {
             }
         }
         // A closed file belongs in the queue. Otherwise it could outlast the loss of earlier ones.
-        if !self.files.new_nodes(dir).is_empty() {
+        if !self.files.lent_nodes(dir).is_empty() {
             self.read_kernel_queue().await;
             self.gates.before(&[dir]).wait().await;
         }
         let _alone = loan.operations.write().await;
         loan.state.lock().core.recall();
-        let open = self.files.new_nodes(dir).into_iter().map(async |node| {
+        let open = self.files.lent_nodes(dir).into_iter().map(async |node| {
             let mut file = node.lock().await?;
             self.leave_loan(&mut file).await;
             self.settle(&node, file).await.map(drop)
         });
-        futures::future::join_all(open).await; // the next `close` of each reports a failure
+        futures::future::join_all(open).await; // the last close of each tries again
         loan.state.lock().core.close();
         loan.ending.cancel();
         loan.news.notify_one();

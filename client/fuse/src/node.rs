@@ -19,6 +19,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::content::FileContent;
 use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
+use crate::loans::HeldLoan;
 use crate::ops::LentFile;
 use crate::publish_barrier::PublishGate;
 use crate::xattrs::Xattrs;
@@ -54,7 +55,9 @@ pub(crate) struct NodeView {
     pub(crate) writers: u32,
     /// The number of handles that read through the kernel's page cache.
     pub(crate) readers: u32,
-    /// Whether the file is closed, and waits for a batch of its directory's loan.
+    /// The loan that a new file relies on.
+    pub(crate) loan: Option<Arc<HeldLoan>>,
+    /// Whether the file is closed, and waits for a batch of that loan.
     pub(crate) is_queued: bool,
 }
 
@@ -75,6 +78,8 @@ pub(crate) struct FileState {
     pub(crate) is_exclusive: bool,
     /// Set while a new file relies on the loan of its directory.
     pub(crate) lent: Option<LentFile>,
+    /// Whether a `close` may have succeeded without storing the file, which has no name yet.
+    pub(crate) was_deferred: bool,
     /// The thread that has created or truncated it; 0 if the mount cannot see it.
     pub(crate) began_by: u32,
     /// When the last write came, if it had the largest size. The kernel splits larger ones.
@@ -104,6 +109,13 @@ impl FileNode {
 
     /// Waits for the turn. The state is `None` until an open has loaded it.
     pub(crate) async fn lock_slot(&self) -> OwnedMutexGuard<Option<FileState>> {
+        let queued_in = {
+            let view = self.view.lock();
+            view.loan.clone().filter(|_| view.is_queued)
+        };
+        if let Some(loan) = queued_in {
+            loan.hurry(); // the turn is taken until the batch is answered
+        }
         self.state.clone().lock_owned().await
     }
 
@@ -122,6 +134,7 @@ impl FileNode {
         state.attributes.size = state.core.size();
         let mut view = self.view.lock();
         view.attributes = Some(state.attributes);
+        view.loan = state.lent.as_ref().map(|lent| lent.loan.clone());
         let base = state.content.base.as_ref();
         view.stored = base.filter(|_| !state.core.differs_from_cluster()).cloned();
     }
@@ -148,6 +161,7 @@ impl FileState {
             xattrs: Xattrs::new(),
             is_exclusive: false,
             lent: None,
+            was_deferred: false,
             began_by: 0,
             split_write: None,
             stores_soon: false,

@@ -140,11 +140,17 @@ impl OpenFiles {
         seen.collect()
     }
 
-    /// The nodes of these files.
-    pub(crate) fn new_nodes(&self, dir: InodeId) -> Vec<Arc<FileNode>> {
+    /// The number of these files.
+    pub(crate) fn new_count(&self, dir: InodeId) -> usize {
+        self.0.lock().new_files.get(&dir).map_or(0, BTreeMap::len)
+    }
+
+    /// Those that rely on the loan of the directory.
+    pub(crate) fn lent_nodes(&self, dir: InodeId) -> Vec<Arc<FileNode>> {
         let tables = self.0.lock();
         let files = tables.new_files.get(&dir).into_iter().flatten();
-        files.map(|(_, node)| node.clone()).collect()
+        let lent = files.filter(|(_, node)| node.view.lock().loan.is_some());
+        lent.map(|(_, node)| node.clone()).collect()
     }
 
     /// When the newest of them was created.

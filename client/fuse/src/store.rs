@@ -87,6 +87,7 @@ impl FileSystem {
         while let Some(step) = next {
             if step != FileStep::Publish {
                 self.leave_loan(&mut file).await;
+                node.view.lock().loan = None;
                 self.loans.drain(file.place.dir).await;
             }
             let executed = self.execute(node, &mut file, &step, &mut turn).await;
@@ -116,6 +117,7 @@ impl FileSystem {
         if !file.core.has_draft() {
             file.draft = None;
         }
+        file.was_deferred &= file.core.is_new() || file.core.is_nameless();
         if file.core.is_nameless() {
             file.attributes.links = 0;
         }

@@ -178,6 +178,11 @@ impl OpenFile {
         self.naming == FileNaming::Nameless
     }
 
+    /// Returns true if the file is going to be stored with a batch of a loan.
+    pub const fn is_deferred(&self) -> bool {
+        self.is_deferred
+    }
+
     /// Returns true while there is a draft.
     pub const fn has_draft(&self) -> bool {
         self.draft.is_some()

@@ -41,6 +41,7 @@ fn another_host_sees_each_change_at_once() -> Result<()> {
             mkdir $A/$round; cd $A/$round
             for n in $(seq 20); do head -c $((n * n * 500)) $A/source > tmp; mv tmp $n; done
             rm 1; mv 2 3; rm 4; echo again > 4; echo more >> 5; chmod 600 6; ln 7 link; rm 7
+            mv 9 nine; ln nine ../linked; rm ../linked; mv nine 9
             case $((round % 4)) in
                 0) test $(ls $B/$round | wc -l) = 18 ;;
                 1) rm 8; test ! -e $B/$round/8 ;;

@@ -22,7 +22,7 @@ pub(super) async fn names(
         let kind = file_type(inode.kind(), mode_of(&item));
         taken(reply.add(shown_number(fs, inode), next, kind, name))
     };
-    match directory.read((&fs.cluster, &fs.files), offset, take).await {
+    match directory.read(fs, offset, take).await {
         Ok(()) => reply.ok(),
         Err(errno) => reply.error(errno.into()),
     }

@@ -31,6 +31,8 @@ impl FileSystem {
     pub(crate) async fn remove_directory(&self, place: EntryName) -> FsResult<()> {
         self.wait_until_empty(&place).await?;
         self.cluster.remove_directory(&place).await?;
+        let removed = self.names.lock().inode(&place);
+        let _no_fsync_follows = removed.and_then(|dir| self.loans.take_loss(dir));
         self.names.lock().unlinked(&place);
         Ok(())
     }
@@ -42,6 +44,17 @@ impl FileSystem {
         self.loans.end(|dir, _| Some(dir) == known).await;
         match known.and_then(|dir| self.files.last_creation(dir)) {
             Some(_) => Err(Errno::NOTEMPTY),
+            None => Ok(()),
+        }
+    }
+
+    /// Reports once that a directory has lost changes. The request has waited for its batches.
+    pub(crate) async fn sync_directory(&self, dir: InodeId) -> FsResult<()> {
+        match self.loans.take_loss(dir) {
+            Some(errno) => Err(errno),
+            None if self.loans.has_further_losses() && self.may_borrow(dir).await? => {
+                Err(Errno::IO)
+            }
             None => Ok(()),
         }
     }

@@ -14,7 +14,7 @@ use crate::attr::node;
 use crate::cluster::{RenameRequest, told};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::loans::{HeldLoan, LENT_FILE_BYTES_MAX, LoanUse};
+use crate::loans::{HeldLoan, LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LoanUse};
 use crate::node::{FileNode, FileState};
 use crate::store::new_attributes;
 
@@ -28,6 +28,7 @@ pub(crate) struct LentFile {
 impl FileSystem {
     /// Borrows the directory of a name that is free.
     pub(super) async fn borrow_name(self: &Arc<Self>, place: &EntryName) -> Option<LoanUse> {
+        (self.files.new_count(place.dir) < LENT_OPEN_MAX).then_some(())?;
         let used = self.borrow(place.dir).await?;
         self.plain_name(place).await?.is_none().then_some(used)
     }

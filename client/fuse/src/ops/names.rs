@@ -65,6 +65,7 @@ impl FileSystem {
         }
         let source = self.names.lock().place_near(id, target.dir).cloned();
         let (source, inode) = (source.ok_or(Errno::NOENT)?, self.inode_of(id)?);
+        self.loans.drain(source.dir).await;
         self.cluster.add_name(&source, inode, &target).await?;
         self.count_links(Some(inode)).await;
         let seen = self.getattr(id).await?;
@@ -198,6 +199,7 @@ impl FileSystem {
         } else if let Some(stream) = file.content.transient().filter(|_| is_exclusive) {
             stream.reserve_name(&guard.name).await.map_err(told)?; // it reserves only one name
         }
+        file.was_deferred = false;
         file.core.unlinked();
         self.settle(node, file).await.map(drop)
     }

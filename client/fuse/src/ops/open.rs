@@ -292,6 +292,7 @@ impl FileSystem {
         (state.began_by, state.is_exclusive) = (who.pid, is_exclusive);
         if let Some(loan) = lent.as_ref().map(|used| used.loan.clone()) {
             loan.change(|_| state.core.defer());
+            state.was_deferred = true;
             state.lent = Some(LentFile {
                 loan,
                 owes_reservation,

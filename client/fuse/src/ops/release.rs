@@ -6,7 +6,7 @@ use eggs_open_file::{DescriptorClose, LockRequest, TableOwner};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 
 use crate::answers::shown_number;
-use crate::errno::FsResult;
+use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::Handle;
 use crate::node::{FileNode, loaded};
@@ -64,9 +64,12 @@ impl FileSystem {
         file.core.synced();
         let known = self.names.lock().last_place(node.id).map(|place| place.dir);
         let dir = known.unwrap_or(file.place.dir);
+        if file.was_deferred && file.core.is_nameless() {
+            return Err(Errno::IO); // it was lost with its loan
+        }
         drop(self.settle(node, file).await?);
         self.loans.drain(dir).await;
-        self.loans.check(dir)
+        Ok(())
     }
 
     /// The last descriptor and mapping of a handle are gone. No process waits for this.
@@ -87,6 +90,9 @@ impl FileSystem {
                 file.defer_only_if_small();
                 file.core.released(handle);
                 file.closing = Some(gate);
+                // The loan itself reports a file that it loses.
+                let has_left = file.was_deferred && !file.core.is_deferred();
+                let unreported = has_left.then_some(file.place.dir);
                 match self.settle(node, file).await {
                     Ok(mut file) => {
                         // An open that is under way must not take the old number for the file.
@@ -97,7 +103,8 @@ impl FileSystem {
                         }
                         file.closing = None;
                     }
-                    Err(_) => {
+                    Err(errno) => {
+                        unreported.inspect(|dir| self.note_loss(*dir, 1, errno));
                         mount_metrics::count_lost_file();
                         drop(loaded(node.lock_slot().await).map(|mut file| file.closing.take()));
                     }
