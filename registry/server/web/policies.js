@@ -8,13 +8,14 @@ const UNITS = { M: 2 ** 20, K: 2 ** 10, "": 1 };
 const EDITS = { Off: "only replacing", Append: "appending and replacing", On: "in any way" };
 
 // The name and the value of a policy.
-export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit }) {
+export function describe({ Snapshot, Extent, Class, Stripe, Inline, Age, Edit, Durability }) {
   const span = (ms) => (ms === null ? "forever" : ms === DAY_MS ? "1 day" : `${+(ms / DAY_MS).toPrecision(3)} days`);
   if (Snapshot) return ["Old versions", `kept ${span(Snapshot.keep_ms)}${Snapshot.keep_versions ? `, at most ${Snapshot.keep_versions}` : ""}${Snapshot.versioned ? ", S3 versions until they are deleted" : ""}`];
   if (Extent) return ["Erasure coding", Extent.rows.map((row) => `${row.scheme.data}+${row.scheme.parity} up to ${bytes(row.extent_bytes_max)}`).join(", ")];
   if (Class) return ["Disks", `flash up to ${bytes(Class.flash_bytes_max)}, then hard disks`];
   if (Age) return ["Old files", Age.hdd_after_ms === null ? "stay on their disks" : `move to hard disks after ${span(Age.hdd_after_ms)}`];
   if (Edit) return ["Changing files", EDITS[Edit]];
+  if (Durability) return ["Durable at", Durability.toLowerCase()];
   if (Stripe) return ["Stripe", bytes(Stripe.stripe_bytes)];
   return ["In the metadata", `files up to ${bytes(Inline.inline_bytes_max)}`];
 }
@@ -26,6 +27,14 @@ const amount = (key, words, unit, none) => ({
   attributes: { type: "number", min: 0, step: "any", ...(none ? { placeholder: none } : { required: "" }) },
   show: (value) => (value === null ? "" : value / unit),
   read: (text) => (text === "" ? null : Math.round(text * unit)),
+});
+
+// One of a few words, which the server writes with a capital.
+const oneOf = (words, pattern) => ({
+  words,
+  attributes: { pattern, required: "" },
+  show: (value) => value.toLowerCase(),
+  read: (text) => text[0].toUpperCase() + text.slice(1),
 });
 
 function showRow({ extent_bytes_max: size, scheme }) {
@@ -47,7 +56,8 @@ const FIELDS = {
   Stripe: [amount("stripe_bytes", "KiB", UNITS.K)],
   Inline: [amount("inline_bytes_max", "KiB at most", UNITS.K)],
   Age: [amount("hdd_after_ms", "days until they move", DAY_MS, "never")],
-  Edit: [{ words: "off, append or on", attributes: { pattern: "off|append|on", required: "" }, show: (value) => value.toLowerCase(), read: (text) => text[0].toUpperCase() + text.slice(1) }],
+  Edit: [oneOf("off, append or on", "off|append|on")],
+  Durability: [oneOf("close or fsync", "close|fsync")],
 };
 
 // A form that begins with the current values. `policy()` returns the chosen kind, or throws.
