@@ -1,5 +1,6 @@
 //! A disk: one directory with one block service.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
@@ -39,6 +40,8 @@ pub struct Disk {
     /// Whether new blocks go into packs, once that is allowed.
     pub(crate) packing: OnceLock<bool>,
     slots: Vec<BlockDirectory>,
+    /// The granted blocks that are being written.
+    pub(crate) claimed: Mutex<BTreeSet<BlockId>>,
     /// Number of the next temporary file.
     pub(crate) temporary: AtomicU64,
     fenced: AtomicBool,
@@ -141,6 +144,7 @@ impl Disk {
             tombstone_sync: SharedSync::default(),
             open: OpenBlocks::default(),
             slots: slots.collect(),
+            claimed: Mutex::default(),
             temporary: AtomicU64::new(0),
             fenced: AtomicBool::new(false),
             options,

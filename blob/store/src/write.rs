@@ -8,7 +8,9 @@ use std::sync::atomic::Ordering;
 
 use eggs_durable::sync_directory;
 use eggs_proto::block::BlockRefusal;
-use eggs_proto::{BlockFacts, BlockId, MacTag, Statement, Time, is_certificate_valid};
+use eggs_proto::{
+    BlockFacts, BlockId, MacTag, Statement, Time, WritePermission, is_certificate_valid,
+};
 
 use crate::format::{file_bytes, is_block_size, trailer};
 use crate::paths::slot_of;
@@ -49,9 +51,18 @@ impl Drop for TemporaryFile {
     }
 }
 
+/// A granted block that one thread writes.
+struct ClaimedBlock<'a>(&'a Disk, BlockId);
+
+impl Drop for ClaimedBlock<'_> {
+    fn drop(&mut self) {
+        self.0.claimed.lock().remove(&self.1);
+    }
+}
+
 impl Disk {
     /// Stores a block durably and returns the proof. An existing block is proved again, and a
-    /// damaged one is replaced.
+    /// damaged one is replaced unless it was granted.
     pub fn write(
         &self,
         order: &WriteOrder,
@@ -59,13 +70,17 @@ impl Disk {
         now: Time,
     ) -> Result<MacTag, StoreError> {
         let facts = &order.facts;
-        self.admit_write(order, payload, now)?;
+        let permission = self.admit_write(order, payload, now)?;
+        let _writing = self.claim_block(facts.block, permission)?;
         let (trailer, checksum) = trailer(facts.block, payload);
         if checksum != facts.checksum {
             return Err(BlockRefusal::BadPayload.into());
         }
         self.refuse_changes()?;
         let found = self.stored_copy(facts)?;
+        if found == StoredCopy::Damaged && permission == WritePermission::Granted {
+            return Err(BlockRefusal::Damaged.into()); // it may have had other content
+        }
         let is_packed = self.packs.find(facts.block).is_some();
         if is_packed || (found == StoredCopy::Missing && self.packs_new(facts.size)) {
             self.write_packed(facts.block, payload, &trailer)?;
@@ -85,15 +100,18 @@ impl Disk {
     }
 
     /// Checks the order before any work with the disk or the payload's content.
-    fn admit_write(&self, order: &WriteOrder, payload: &[u8], now: Time) -> Result<(), StoreError> {
+    fn admit_write(
+        &self,
+        order: &WriteOrder,
+        payload: &[u8],
+        now: Time,
+    ) -> Result<WritePermission, StoreError> {
         let facts = &order.facts;
         if facts.service != self.label.service {
             return Err(BlockRefusal::WrongService.into());
         }
-        let statement = Statement::MayWrite(order.expiry);
-        if !self.label.key.verify(statement, facts, &order.certificate) {
-            return Err(BlockRefusal::BadCertificate.into());
-        }
+        let permission = (self.label.key).verify_write(order.expiry, facts, &order.certificate);
+        let permission = permission.ok_or(BlockRefusal::BadCertificate)?;
         if !is_certificate_valid(order.expiry, now) {
             return Err(BlockRefusal::Expired.into());
         }
@@ -103,7 +121,22 @@ impl Disk {
         if !is_block_size(facts.size) || payload.len() as u64 != facts.size {
             return Err(BlockRefusal::BadPayload.into());
         }
-        Ok(())
+        Ok(permission)
+    }
+
+    /// Keeps other writes of a granted block out, because they may have other content.
+    fn claim_block(
+        &self,
+        block: BlockId,
+        permission: WritePermission,
+    ) -> Result<Option<ClaimedBlock<'_>>, BlockRefusal> {
+        match permission {
+            WritePermission::Exact => Ok(None),
+            WritePermission::Granted if self.claimed.lock().insert(block) => {
+                Ok(Some(ClaimedBlock(self, block)))
+            }
+            WritePermission::Granted => Err(BlockRefusal::Overloaded),
+        }
     }
 
     /// Verifies what the disk has of the block.
@@ -114,7 +147,7 @@ impl Disk {
         };
         match self.check(facts.block) {
             Ok(found) if found == certified => Ok(StoredCopy::Whole),
-            // A shard uses each block id once, so different content indicates a serious fault.
+            // A shard uses each block id once, and a granted block keeps its first content.
             Ok(_) => Err(BlockRefusal::BadPayload.into()),
             Err(StoreError::Refused(BlockRefusal::NotFound)) => Ok(StoredCopy::Missing),
             Err(StoreError::Refused(BlockRefusal::Damaged)) => Ok(StoredCopy::Damaged),

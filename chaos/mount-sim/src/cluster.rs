@@ -221,7 +221,12 @@ impl World {
         self.maybe_time_out(client)?;
         loop {
             self.dawdle().await;
-            let pending = PendingRequest::change(self.shard.borrow().view(), client, &change);
+            let pending = PendingRequest::change(
+                self.shard.borrow().view(),
+                self.shard.borrow().instant(),
+                client,
+                &change,
+            );
             self.pass_leader(pending.expect(NO_FAULT), |_| ()).await;
             let reply = self.apply(PeerRole::Client, id, &change);
             self.dawdle().await;

@@ -364,7 +364,12 @@ impl LoanRun {
         flight.stage = match std::mem::replace(&mut flight.stage, FlightStage::Sent) {
             FlightStage::Sent => {
                 let view = self.shard.view();
-                let pending = PendingRequest::change(view, flight.id.client, &flight.change);
+                let pending = PendingRequest::change(
+                    view,
+                    self.shard.instant(),
+                    flight.id.client,
+                    &flight.change,
+                );
                 FlightStage::Waiting(pending.expect(NO_FAULT))
             }
             FlightStage::Waiting(mut pending) => match self.step(&mut pending) {

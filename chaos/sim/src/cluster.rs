@@ -128,6 +128,7 @@ impl World {
         let group = self.group(id);
         group.leader = Some(successor);
         group.term += 1;
+        group.elected_us = now_us;
         let term = group.term;
         if let Some(process) = self.processes.get_mut(&successor) {
             process.memory.leads.insert(id, None);

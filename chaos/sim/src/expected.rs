@@ -80,6 +80,8 @@ pub const EXPECTED: &[&str] = &[
     "accepted Undelete",
     "accepted Unlink",
     "accepted WatchFiles",
+    "accepted AllowLongLeases",
+    "a long lease is recalled",
     "block service refused Check: NotFound",
     "block service refused Erase: WrongService",
     "block service refused Write: BadCertificate",

@@ -101,6 +101,8 @@ pub struct Group {
     pub term: u64,
     /// The term of the last leader lease, and its end in true time. No later leader commits before.
     pub leader_lease: (u64, u64),
+    /// When its leader was elected.
+    pub elected_us: u64,
     /// Batches of deposed leaders that were committed. Raft would have decided them before the next
     /// leader serves, so leases do not cover them.
     pub late_commits: u64,
@@ -152,6 +154,7 @@ impl Group {
             leader: None,
             term: 0,
             leader_lease: (0, 0),
+            elected_us: 0,
             late_commits: 0,
             state: MemoryStore::default(),
             changed: false,

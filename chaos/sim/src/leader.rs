@@ -5,8 +5,10 @@ use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, MemoryStore};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{LeaseRequest, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{LeaseRequest, ShardCall, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, ShardId};
+use eggs_proto::{Time, encode};
+use eggs_shard::ShardCommand;
 use eggs_shard::leader::{
     Fate, LEASE_MAX, LeaderStep, PendingRequest, QuerySender, Reign, RequestTicket, ShardLeader,
     ShardView,
@@ -96,8 +98,10 @@ impl World {
             }
             ShardRequest::ChangeFor { client, change, .. } => (*client, change),
         };
+        let elected_us = self.group(GroupId::of_shard(shard)).elected_us;
+        let since = self.origin + Duration::from_micros(elected_us);
         let pending = self.decide_as_leader((to, shard), |_, _, store| {
-            PendingRequest::change(view(shard, store), client, change)
+            PendingRequest::change(view(shard, store), since, client, change)
         });
         pending.map(Err)
     }
@@ -221,9 +225,28 @@ impl World {
         let reply = self.decide_as_leader(at, |leader, now, store| {
             let until = now + LEASE_MAX;
             let reign = Reign { epoch, until };
-            leader.rules.grant(now, view(shard, store), reign, wanted)
+            let reply = leader.rules.grant(now, view(shard, store), reign, wanted)?;
+            // Few directories of a run grow old, so all count as old.
+            let (view, date) = (view(shard, store), Time(u64::MAX >> 24));
+            let record = wanted
+                .recall_owner
+                .map(|_| leader.rules.wanted_record(view, date, wanted.dir));
+            Ok((reply, record.transpose()?.flatten()))
         });
-        Ok(reply??)
+        let (reply, record) = reply?;
+        if let Some(change) = record.map(ShardChange::from) {
+            let body = encode(&ShardCommand::plain(change.clone()));
+            let origin = PeerRole::Server;
+            let known = Known::Shard { change, origin };
+            self.propose(
+                to,
+                GroupId::of_shard(shard),
+                (None, body),
+                known,
+                Waiter::Nobody,
+            );
+        }
+        Ok(reply?)
     }
 
     fn leader_memory(&mut self, (node, shard): (NodeId, ShardId)) -> Option<&mut LeaderMemory> {
@@ -267,9 +290,9 @@ impl World {
     }
 }
 
-/// Only loans depend on the time here, and `chaos/mount-sim` simulates those.
+/// The time only ends loans, which `chaos/mount-sim` simulates, and records of long leases.
 fn view(shard: ShardId, store: &MemoryStore) -> ShardView<'_> {
-    let steady = eggs_proto::Time(0);
+    let steady = Time(0);
     ShardView {
         shard,
         store,

@@ -20,7 +20,7 @@ use crate::path::PathStart;
 use crate::places::FilePlaces;
 use crate::read::{BufferPool, ReadLatency};
 use crate::reports::DamageReports;
-use crate::write::{ChunkPool, InodePools};
+use crate::write::{ChunkPool, GrantPools, InodePools};
 
 /// A connection to one EggsFS cluster. Clones share connections, caches and memory limits.
 ///
@@ -45,6 +45,7 @@ pub(crate) struct Inner {
     pub(crate) quotas: QuotaWatch,
     pub(crate) statistics: StatisticsCache,
     pub(crate) inode_pools: InodePools,
+    pub(crate) grant_pools: GrantPools,
     /// Memory budget of all writers.
     pub(crate) chunks: Arc<ChunkPool>,
     /// Memory budget of all readers: one permit for each [`crate::read::SHARE_BYTES`] read ahead.
@@ -59,7 +60,7 @@ pub(crate) struct Inner {
     /// Random per client, so that different clients prefer different replicas.
     replica_seed: u64,
     sequence: AtomicU64,
-    weak_self: std::sync::Weak<Inner>,
+    pub(crate) weak_self: std::sync::Weak<Inner>,
 }
 
 impl Client {
@@ -84,6 +85,7 @@ impl Client {
             policies: PolicyCache::default(),
             statistics: StatisticsCache::default(),
             inode_pools: InodePools::default(),
+            grant_pools: GrantPools::default(),
             chunks: ChunkPool::new(config.writers_memory_bytes),
             readers: Arc::new(Semaphore::new(
                 config.readers_memory_bytes / crate::read::SHARE_BYTES as usize,

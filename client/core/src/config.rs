@@ -33,6 +33,10 @@ pub struct ClientConfig {
     /// The root at which paths begin, if the credentials are those of an identity with several
     /// roots. Default: none, then paths begin with the name of a root.
     pub root: Option<String>,
+    /// Whether the client accepts leases of several seconds for directories that do not change.
+    /// They save requests. But after its process has ended, they delay other clients' changes of
+    /// these directories by up to five seconds. So only mounts accept them. Default: false.
+    pub accepts_long_leases: bool,
 }
 
 impl ClientConfig {
@@ -49,6 +53,7 @@ impl ClientConfig {
             readers_memory_bytes: 64 << 20,
             cache: None,
             root: None,
+            accepts_long_leases: false,
         }
     }
 }

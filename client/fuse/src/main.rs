@@ -179,6 +179,7 @@ async fn connect(
     };
     let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
     let mut config = ClientConfig::new(arguments.registry.clone(), credentials, "eggsfuse");
+    config.accepts_long_leases = true;
     config.read_from = arguments.read_from;
     config.cache = cache;
     config.root.clone_from(&arguments.root);

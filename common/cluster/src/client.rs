@@ -10,6 +10,7 @@ use eggs_proto::{GroupId, NodeId, RequestId};
 use eggs_rpc::Client;
 use tokio::runtime::Handle;
 
+use crate::confirmation::Confirmation;
 use crate::identities::IdentityList;
 use crate::map::{KeyFetching, MapCache};
 use crate::pacing::ClientPace;
@@ -29,6 +30,8 @@ pub(crate) struct ClientState {
     /// Registry addresses from the configuration, in order of node numbers.
     pub(crate) registry: Vec<SocketAddr>,
     pub(crate) map: MapCache,
+    /// Whether the registry has the same date as this process.
+    pub(crate) date: Confirmation,
     /// `None` until a server has fetched it.
     pub(crate) identities: ArcSwapOption<IdentityList>,
     pub(crate) settings: ArcSwap<ClusterSettings>,
@@ -60,6 +63,7 @@ impl ClusterClient {
                 rpc,
                 registry,
                 map: MapCache::new(keys),
+                date: Confirmation::default(),
                 identities: ArcSwapOption::empty(),
                 settings: ArcSwap::default(),
                 pace: OnceLock::new(),

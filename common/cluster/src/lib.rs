@@ -36,6 +36,7 @@ mod announce;
 mod announcer;
 mod client;
 mod clocks;
+mod confirmation;
 mod deadline;
 mod error;
 mod expiring_map;

@@ -2,7 +2,8 @@
 //!
 //! A client refreshes the map in the background: after two seconds of use, after a connection
 //! error, and when it meets an unknown service. Requests do not wait for that, because most of an
-//! old map is still correct. Servers refresh it every second with [`ClusterClient::keep_fresh`].
+//! old map is still correct. Servers keep it at most a second old with
+//! [`ClusterClient::keep_fresh`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use eggs_proto::{BlockServiceId, ClusterMap, Epoch, MostFree, ServiceKey};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::confirmation::Confirmation;
 use crate::{ClusterClient, GroupError};
 
 /// Maximum age of a map in use, in milliseconds.
@@ -58,6 +60,7 @@ pub(crate) struct MapCache {
     /// Time of the last refresh, in milliseconds since `started`.
     attempted: AtomicU64,
     fetching: AtomicBool,
+    pub(crate) confirmation: Confirmation,
 }
 
 /// Why the client refreshes the map.
@@ -77,6 +80,7 @@ impl MapCache {
             started: Instant::now(),
             attempted: AtomicU64::new(0),
             fetching: AtomicBool::new(false),
+            confirmation: Confirmation::default(),
         }
     }
 
@@ -86,7 +90,7 @@ impl MapCache {
             .now_ms()
             .saturating_sub(self.attempted.load(Ordering::Relaxed));
         let due = match reason {
-            RefreshReason::MapAge => age >= MAP_MS_MAX,
+            RefreshReason::MapAge => age >= MAP_MS_MAX && !self.confirmation.is_recent(),
             RefreshReason::MapWrong => age >= MAP_MS_MIN,
         };
         due && !self.fetching.swap(true, Ordering::AcqRel)
@@ -172,6 +176,16 @@ impl ClusterClient {
         self.fetch_newer(known, timeout).await
     }
 
+    /// Like [`ClusterClient::refresh`], unless the answer to a heartbeat has just confirmed the map.
+    pub async fn refresh_unconfirmed(&self, timeout: Duration) -> Result<(), GroupError> {
+        let (cache, known) = (&self.state.map, self.snapshot());
+        let lacks_key = cache.keys == KeyFetching::Enabled && known.is_missing_key(&known.map);
+        if cache.confirmation.is_recent() && !lacks_key {
+            return Ok(());
+        }
+        self.refresh(timeout).await
+    }
+
     /// Fetches the cluster map from the registry, even if its epoch is known.
     pub async fn reload(&self, timeout: Duration) -> Result<(), GroupError> {
         self.fetch_newer(None, timeout).await
@@ -197,15 +211,16 @@ impl ClusterClient {
         Ok(())
     }
 
-    /// Refreshes the map, and the list of revoked identities, every second until `stop`. For
+    /// Keeps the map, and the list of revoked identities, about a second old until `stop`. For
     /// servers only.
     pub async fn keep_fresh(&self, stop: CancellationToken) {
         let mut reachable = true;
-        let mut ticks = tokio::time::interval(REFRESH);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        let mut pause = Duration::ZERO;
+        loop {
             let refresh = async {
-                self.refresh(TIMEOUT).await?;
+                let pause = std::mem::replace(&mut pause, REFRESH);
+                self.state.map.confirmation.pause(pause).await;
+                self.refresh_unconfirmed(TIMEOUT).await?;
                 if let Err(error) = self.refresh_identities(TIMEOUT).await {
                     tracing::debug!(%error, "cannot refresh the list of client identities");
                 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use eggs_proto::clock::ClockSkew;
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::LastKnown;
 use eggs_proto::registry::{
@@ -99,7 +100,13 @@ impl ClusterClient {
             leads,
             services,
         };
-        self.registry(&request, timeout).await
+        let asked = tokio::time::Instant::now();
+        if let RegistryReply::Heard { epoch, date } = self.registry(&request, timeout).await? {
+            let is_same_date = ClockSkew::of(date, eggs_rpc::clock::date()).is_none();
+            self.state.date.note(asked, is_same_date);
+            (self.state.map.confirmation).note(asked, epoch <= self.map().epoch);
+        }
+        Ok(())
     }
 
     /// Fetches latencies, errors and reasons of all disks.

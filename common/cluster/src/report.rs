@@ -19,19 +19,21 @@ const AGAIN: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reports the memberships from `known` when they change, and every few seconds, until `stop`.
-/// Passes newer memberships from the registry to `hear`. Neither function may block.
+/// Passes newer memberships from the registry to `hear`. `known` may return `None` if nothing has
+/// changed since its last call. Neither function may block.
 pub async fn report_members(
     registry: ClusterClient,
     node: NodeId,
-    mut known: impl FnMut() -> Vec<GroupMembers> + Send,
+    mut known: impl FnMut() -> Option<Vec<GroupMembers>> + Send,
     mut hear: impl FnMut(&[GroupMembers]) + Send,
     stop: CancellationToken,
 ) {
     let mut said: Option<(Vec<GroupMembers>, Instant)> = None;
+    let mut now = Vec::new();
     let mut ticks = tokio::time::interval(PERIOD);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-        let now = known();
+        now = known().unwrap_or(now);
         let recent = said
             .as_ref()
             .is_some_and(|(groups, at)| *groups == now && at.elapsed() < AGAIN);
@@ -45,7 +47,7 @@ pub async fn report_members(
         match answer {
             Ok(newer) => {
                 hear(&newer);
-                said = Some((now, Instant::now()));
+                said = Some((now.clone(), Instant::now()));
             }
             Err(error) => tracing::debug!(%error, "the registry was not told of the members"),
         }

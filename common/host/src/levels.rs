@@ -26,7 +26,10 @@ pub(crate) async fn note_levels(
         .is_some()
     {
         // An unreachable registry raises no level.
-        let Some(Ok(())) = stop.run_until_cancelled(cluster.refresh(TIMEOUT)).await else {
+        let Some(Ok(())) = stop
+            .run_until_cancelled(cluster.refresh_unconfirmed(TIMEOUT))
+            .await
+        else {
             continue;
         };
         let level = cluster.map().level;

@@ -161,7 +161,7 @@ impl ReplicaHost {
         });
         tasks.spawn(note_levels(cluster(), self.directory.clone(), stop.clone()));
         let (told, heard) = (node.clone(), node.clone());
-        let known = move || told.decided_members();
+        let known = move || (!told.is_at_rest()).then(|| told.decided_members());
         let hear = move |newer: &[GroupMembers]| heard.hear_of_members(newer);
         let members = report_members(cluster(), node.id(), known, hear, stop.clone());
         tasks.spawn(members);

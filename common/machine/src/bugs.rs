@@ -107,6 +107,8 @@ pub enum Bug {
     LeaseNotAwaited,
     /// A change of a file does not wait for the leases of its directory.
     FileLeaseNotAwaited,
+    /// A new leader does not wait for the long leases that its predecessor has granted.
+    LongLeaseForgotten,
     /// A request does not wait for the owner of a draft.
     DraftNotRecalled,
     /// Blocks become garbage although another file shares them.
@@ -141,7 +143,7 @@ pub enum Bug {
 
 impl Bug {
     /// All bugs.
-    pub const ALL: [Self; 62] = [
+    pub const ALL: [Self; 63] = [
         Self::ReplyBeforeCommit,
         Self::DedupRecordLost,
         Self::TimeRunsBackwards,
@@ -189,6 +191,7 @@ impl Bug {
         Self::ConflictingLockGranted,
         Self::LeaseNotAwaited,
         Self::FileLeaseNotAwaited,
+        Self::LongLeaseForgotten,
         Self::DraftNotRecalled,
         Self::SharedBlocksDiscarded,
         Self::SharersNotHealed,

@@ -4,14 +4,14 @@
 //! service. Clients carry certificates and proofs, but cannot make them.
 //!
 //! **Invariant:** a certificate or proof is valid for only one service, block, size, checksum and
-//! operation.
+//! operation. Only the certificate of a granted block leaves size and checksum to its writer.
 
 use hmac::{Hmac, KeyInit, Mac};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use subtle::ConstantTimeEq;
 
-use crate::{BlockId, BlockServiceId, Checksum, Time};
+use crate::{BlockId, BlockServiceId, Checksum, GRANTED_BLOCK_BYTES_MAX, PAGE_BYTES, Time};
 
 /// The key of one block service: known to it, the registry and the shards. Never printed.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +50,20 @@ pub struct BlockFacts {
     pub size: u64,
     /// Checksum over the whole block.
     pub checksum: Checksum,
+}
+
+impl Checksum {
+    /// The checksum of a granted block, whose content is not known yet. Its size is one page.
+    pub const OF_GRANT: Self = Self(0);
+}
+
+/// What a certificate permits its holder to write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WritePermission {
+    /// Exactly this content.
+    Exact,
+    /// Any content (ADR 86). So the block service must keep the first content that it has proved.
+    Granted,
 }
 
 /// The meaning of a tag.
@@ -93,6 +107,25 @@ impl ServiceKey {
     /// Checks a tag in constant time.
     pub fn verify(&self, statement: Statement, facts: &BlockFacts, tag: &MacTag) -> bool {
         self.sign(statement, facts).0.ct_eq(&tag.0).into()
+    }
+
+    /// Checks a certificate that ends at `expiry`. Returns `None` if it does not permit this write.
+    pub fn verify_write(
+        &self,
+        expiry: Time,
+        facts: &BlockFacts,
+        certificate: &MacTag,
+    ) -> Option<WritePermission> {
+        let statement = Statement::MayWrite(expiry);
+        let granted = BlockFacts {
+            size: PAGE_BYTES as u64,
+            checksum: Checksum::OF_GRANT,
+            ..*facts
+        };
+        if facts.size <= GRANTED_BLOCK_BYTES_MAX && self.verify(statement, &granted, certificate) {
+            return Some(WritePermission::Granted);
+        }
+        (self.verify(statement, facts, certificate)).then_some(WritePermission::Exact)
     }
 }
 

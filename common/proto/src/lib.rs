@@ -53,7 +53,9 @@ pub use attributes::{
     AttributeChange, Attributes, ContentStamp, MODE_MASK, NewAttributes, NewTime, SPECIAL_MASK,
     SpecialKind,
 };
-pub use certificate::{BlockFacts, MacTag, ServiceKey, Statement, is_certificate_valid};
+pub use certificate::{
+    BlockFacts, MacTag, ServiceKey, Statement, WritePermission, is_certificate_valid,
+};
 pub use checksum::{BlockSum, Checksum};
 pub use decode_request::{RequestMessage, decode_request};
 pub use extent::{

@@ -47,6 +47,12 @@ pub const LOAN_CHANGES_MAX: usize = 64;
 pub const RECALL_MS: u64 = 2_000;
 /// How long the leader keeps an `AwaitRecall` without a recall, in milliseconds.
 pub const RECALL_POLL_MS: u64 = 1_000;
+/// The longest duration of an ordinary lease of a directory, and of an answer in a kernel's cache.
+pub const LEASE_MS: u64 = 100;
+/// The duration of a lease that the leader can recall. A dead holder delays a change by this time.
+pub const LONG_LEASE_MS: u64 = 5_000;
+/// The largest block that a client may write under a grant, in bytes.
+pub const GRANTED_BLOCK_BYTES_MAX: u64 = 1 << 20;
 /// Longest time a request may ask for, in milliseconds.
 pub const DEADLINE_MS_MAX: u32 = 120_000;
 /// A transient file that nobody changes is destroyed after this time, in milliseconds.

@@ -251,6 +251,13 @@ impl Group {
         }))
     }
 
+    /// Returns a time shortly after the election of this replica, or now if it does not lead. No
+    /// other replica has got a [`Group::leader_lease`] since then.
+    pub fn leads_since(&self) -> std::time::Instant {
+        let (replica, lease) = (&self.replica, &self.replica.lease_reader.lease_state);
+        lease.leads_since(&replica.raft, replica.node).into_std()
+    }
+
     /// Fails if the state of this replica was deleted, has forked, or is being restored from a
     /// backup. Call it after the read index is known: a later restore may go unnoticed.
     pub(crate) fn check_readable(&self) -> Result<(), ReadError> {

@@ -127,6 +127,7 @@ impl AuditedChange {
             | C::ReportTrees(_)
             | C::SettleTrees(_)
             | C::WatchFiles(_)
+            | C::AllowLongLeases(_)
             | C::SettleAbandoned(_)
             | C::AdvanceTime(_)
             | C::BeginHeal(_)

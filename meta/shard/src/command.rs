@@ -28,6 +28,15 @@ impl ShardCommand {
         }
     }
 
+    /// A change that the leader makes by itself, and that needs no decision.
+    pub const fn plain(change: ShardChange) -> Self {
+        Self {
+            change,
+            origin: PeerRole::Server,
+            decision: LeaderDecision::Nothing,
+        }
+    }
+
     /// Returns true if the leader's cluster map had too few disks for the change. A newer map may
     /// have enough.
     pub const fn is_short_of_space(&self) -> bool {

@@ -140,6 +140,7 @@ pub fn quota_charge(
         | C::RenewDraft(_)
         | C::EndDraft(_)
         | C::WatchFiles(_)
+        | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_) => return Ok(None),
     };
@@ -222,11 +223,12 @@ impl StateReader<'_> {
 
     /// The bytes of a transient file with its last content.
     fn completed_bytes(self, file: InodeId, last: &LastContent) -> Result<u128, Fault> {
-        let inline = match last {
+        let added = match last {
             LastContent::Inline(bytes) => bytes.len() as u128,
+            LastContent::Granted(granted) => granted.size.into(),
             LastContent::Proofs(_) => 0,
         };
-        Ok(inline + self.charged_bytes(file)?)
+        Ok(added + self.charged_bytes(file)?)
     }
 
     /// The bytes of the file that a new one replaces; `None` if it replaces none.

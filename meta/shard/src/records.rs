@@ -166,6 +166,8 @@ pub struct DirectoryRecord {
     /// The transaction that created the directory; `None` for root.
     pub(crate) made_by: Option<TransactionId>,
     pub(crate) status: DirectoryStatus,
+    /// The steady time by which all long leases of the directory have ended.
+    pub(crate) long_leases_until: Time,
 }
 
 /// Whether a directory is part of the tree.
@@ -600,6 +602,7 @@ impl DirectoryRecord {
             snapshots: 0,
             made_by,
             status: DirectoryStatus::Attached,
+            long_leases_until: Time(0),
         }
     }
 

@@ -94,6 +94,7 @@ pub fn lock_demand(
         | C::AssignToHdd(_)
         | C::SetLocks(_)
         | C::WatchFiles(_)
+        | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::ConvertExtent(_)
         | C::MarkBlocks(_)

@@ -1,6 +1,7 @@
 //! Answers questions about the clock, and remembers which processes report a wrong one.
 //!
-//! Each process reports to every replica once a second, so the reports need no replication.
+//! A process with a wrong clock reports to every replica once a second, so the reports need no
+//! replication.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};

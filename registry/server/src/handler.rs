@@ -319,7 +319,8 @@ async fn answer(replica: &Replica, request: RegistryRequest, deadline: Instant) 
                 leads,
                 services,
             };
-            heartbeat(replica, beat)
+            heartbeat(replica, beat)?;
+            Ok(queries::confirm(replica, deadline).await)
         }
         RegistryRequest::SetServiceState { id, service, state } => {
             let command = RegistryCommand::SetServiceState { service, state };

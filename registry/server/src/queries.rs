@@ -1,6 +1,6 @@
 //! Read-only requests.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use eggs_host::not_read;
 use eggs_machine::{Fault, StoreRead};
@@ -14,6 +14,9 @@ use eggs_registry_state::{
 
 use crate::remedies::ProcessManager;
 use crate::replica::Replica;
+
+/// A heartbeat waits at most this long for a quorum to confirm the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The cluster map, unless the caller has this epoch already.
 pub(crate) async fn map(
@@ -29,6 +32,22 @@ pub(crate) async fn map(
         Ok(RegistryReply::Map(ClusterView::read(store)?.map))
     })
     .await
+}
+
+/// The answer to a heartbeat. It confirms nothing while the leader is not sure that it leads.
+pub(crate) async fn confirm(replica: &Replica, deadline: Instant) -> RegistryReply {
+    let deadline = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
+    let heard = linearizable(replica, deadline, |store| {
+        let (epoch, _) = map_version(store)?;
+        let date = eggs_rpc::clock::agreed_date();
+        Ok(
+            date.map_or(RegistryReply::Done, |date| RegistryReply::Heard {
+                epoch,
+                date,
+            }),
+        )
+    });
+    heard.await.unwrap_or(RegistryReply::Done)
 }
 
 /// The keys of all block services.

@@ -1,10 +1,10 @@
 //! The disk writes and erases only with a matching certificate, and an erased block never returns.
 
-use eggs_block_store::{EraseOrder, WriteOrder};
+use eggs_block_store::{Disk, EraseOrder, WriteOrder};
 use eggs_proto::block::BlockRefusal;
 use eggs_proto::{
-    BlockFacts, BlockId, BlockServiceId, CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, Checksum, MacTag,
-    Statement, Time,
+    BlockFacts, BlockId, BlockServiceId, CERTIFICATE_MS, CLOCK_SKEW_MS_MAX, Checksum,
+    GRANTED_BLOCK_BYTES_MAX, MacTag, Statement, Time,
 };
 
 use crate::common::{NOW, content, fixture, may_erase, may_write, refusal, write};
@@ -223,4 +223,54 @@ fn many_writers_and_erasers_agree_with_the_counters() {
         (usage.blocks, usage.used_bytes),
         (counted.blocks, counted.used_bytes)
     );
+}
+
+/// An order for any content, under the certificate of a granted block.
+fn granted(disk: &Disk, block: BlockId, bytes: &[u8]) -> WriteOrder {
+    let order = may_write(disk, block, bytes);
+    let open = BlockFacts {
+        size: 4096,
+        checksum: Checksum::OF_GRANT,
+        ..order.facts
+    };
+    let certificate = (disk.label().key).sign(Statement::MayWrite(order.expiry), &open);
+    WriteOrder {
+        certificate,
+        ..order
+    }
+}
+
+#[test]
+fn a_granted_block_takes_only_one_content() {
+    let f = fixture();
+    for (round, allows_packs) in [(0, false), (100, true)] {
+        if allows_packs {
+            f.disk.allow_packs();
+        }
+        for block in (round..round + 20).map(BlockId) {
+            let write = |seed| {
+                let bytes = content(3, seed);
+                let order = granted(&f.disk, block, &bytes);
+                f.disk
+                    .write(&order, &bytes, NOW)
+                    .ok()
+                    .map(|_| order.facts.checksum)
+            };
+            let proved = std::thread::scope(|scope| {
+                let writers = [1, 2, 3].map(|seed| scope.spawn(move || write(seed)));
+                writers.map(|writer| writer.join().unwrap())
+            });
+            let proved: Vec<_> = proved.into_iter().flatten().collect();
+            assert_eq!(write(4), None);
+            assert_eq!(proved, [f.disk.check(block).unwrap().checksum]);
+        }
+    }
+}
+
+#[test]
+fn a_grant_permits_no_large_block() {
+    let f = fixture();
+    let bytes = content(GRANTED_BLOCK_BYTES_MAX as usize / 4096 + 1, 1);
+    let result = f.disk.write(&granted(&f.disk, BLOCK, &bytes), &bytes, NOW);
+    assert_eq!(refusal(result), BlockRefusal::BadCertificate);
 }

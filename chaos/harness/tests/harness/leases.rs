@@ -1,10 +1,10 @@
 //! Leases of directories: who needs a directory often is not kept from seeing what others change
 //! (ADR 49).
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use eggs_client::{Client, ClientError};
+use eggs_client::{Client, ClientConfig, ClientError};
 use eggs_harness::{ClusterOptions, TestCluster};
 use eggs_proto::shard::Replace;
 use eggs_proto::{AttributeChange, InodeId, Name, NewAttributes};
@@ -119,6 +119,53 @@ async fn who_has_a_lease_sees_every_change_of_others() -> Result<()> {
         }
     }
     read_changing_files(&one, &other).await?;
+    tokio::task::spawn_blocking(move || drop(cluster)).await?;
+    Ok(())
+}
+
+/// Uses a directory until the client answers without a request after longer than a short lease.
+async fn await_long_lease(holder: &Client, dir: InodeId) -> Result<()> {
+    let deadline = Instant::now() + Duration::from_secs(120);
+    loop {
+        look(holder, dir, 5).await?;
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        if look(holder, dir, 5).await? == 0 {
+            return Ok(());
+        }
+        ensure!(Instant::now() < deadline, "{dir} gets no long lease");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_holder_of_long_leases_sees_changes_also_after_its_leader_died() -> Result<()> {
+    let options = || ClusterOptions {
+        args: &["--failure-domains=5"],
+        ..ClusterOptions::default()
+    };
+    let cluster = tokio::task::spawn_blocking(move || TestCluster::start(options())).await??;
+    let mut config = ClientConfig::new(vec![cluster.registry()], cluster.credentials()?, "holder");
+    config.accepts_long_leases = true;
+    let (holder, other) = (Client::connect(config).await?, cluster.client().await?);
+    let mut dirs = Vec::new();
+    for text in ["recalled", "inherited"] {
+        dirs.push(
+            other
+                .make_directory(InodeId::ROOT, &name(text)?, ATTRIBUTES)
+                .await?,
+        );
+    }
+    await_long_lease(&holder, dirs[0]).await?;
+    create(&other, dirs[0], "new").await?;
+    ensure!(is_there(&holder, dirs[0], "new").await?, "after a recall");
+
+    await_long_lease(&holder, dirs[1]).await?;
+    let leader = other.refresh_map().await?.groups[usize::from(dirs[1].shard().0)].leader;
+    cluster.kill_unseen(&leader.context("find the leader")?.to_string())?;
+    create(&other, dirs[1], "new").await?;
+    ensure!(
+        is_there(&holder, dirs[1], "new").await?,
+        "after an election"
+    );
     tokio::task::spawn_blocking(move || drop(cluster)).await?;
     Ok(())
 }

@@ -24,6 +24,7 @@ const ELSEWHERE: &[(&str, &str)] = &[
     ),
     ("SetLocks", "locks.rs"),
     ("Loan", "only batches of other changes: chaos/mount-sim"),
+    ("AllowLongLeases", "only leaders read its record: chaos/sim"),
     ("WatchFiles", "only for files of other shards: chaos/sim"),
     (
         "SettleAbandoned",

@@ -2,10 +2,11 @@
 
 use eggs_proto::block::{BlockReply, BlockRequest};
 use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::RecallRequest;
 use eggs_proto::shard::{
     DirectoryCursor, LeaseDetail, LeaseRequest, LeasedNames, ShardQuery, ShardReply, ShardRequest,
 };
-use eggs_proto::{BlockState, ExtentBlock, ExtentBody, GroupId, InodeId};
+use eggs_proto::{BlockState, ExtentBlock, ExtentBody, GroupId, InodeId, LEASE_MS, ShardId};
 
 use super::Act;
 use crate::client::{Failure, Outcome};
@@ -78,6 +79,8 @@ impl Act {
         let group = GroupId::of_shard(dir.shard());
         let late_commits = || sim.with(|world| world.group(group).late_commits);
         let (mut known, mut names) = (0, Vec::new());
+        let recall_owner = (random.below(3) == 0).then_some(client);
+        let answers_recalls = random.below(4) > 0;
         for _ in 0..random.between(1, 8) {
             let (asked_us, late) = (sim.now_us(), late_commits());
             let request = ShardRequest::Lease(LeaseRequest {
@@ -86,6 +89,7 @@ impl Act {
                 known,
                 names_max: u32::MAX,
                 detail: LeaseDetail::Extents,
+                recall_owner,
             });
             let reply = self.client.send(dir.shard(), request, self.deadline_us);
             let ShardReply::Leased(Some(lease)) = reply.await? else {
@@ -96,15 +100,41 @@ impl Act {
                 LeasedNames::AsKnown => {}
                 LeasedNames::TooMany => return Ok(()),
             }
-            let last_us = asked_us + u64::from(lease.ms) * 1000 - 1;
+            let mut last_us = asked_us + u64::from(lease.ms) * 1000 - 1;
+            let is_long = u64::from(lease.ms) > LEASE_MS;
+            if is_long && answers_recalls {
+                last_us = self.answer_recall((dir.shard(), client), last_us).await;
+            }
             if let Some(left_us) = last_us.checked_sub(sim.now_us()) {
                 sim.sleep_us(left_us).await;
                 if late_commits() == late {
                     sim.with(|world| world.watch_leased(dir, &names));
                 }
             }
+            if is_long {
+                break;
+            }
         }
         Ok(())
+    }
+
+    /// Answers the recall of a long lease that ends at `last_us`. Returns until when a kernel may
+    /// use its names.
+    async fn answer_recall(&self, (shard, owner): (ShardId, u64), last_us: u64) -> u64 {
+        let sim = &self.client.sim;
+        let poll = |answered, deadline_us| {
+            let request = ShardRequest::AwaitRecall(RecallRequest { owner, answered });
+            self.client.send(shard, request, deadline_us)
+        };
+        while let Ok(ShardReply::Recall(recall)) = poll(None, last_us).await {
+            if recall.is_some() {
+                let last_us = last_us.min(sim.now_us() + LEASE_MS * 1000 - 1);
+                let _next = poll(recall, last_us).await;
+                sim.with(|world| world.coverage.hit("a long lease is recalled"));
+                return last_us;
+            }
+        }
+        last_us
     }
 
     /// Reads a file: its extents, then enough blocks of each.

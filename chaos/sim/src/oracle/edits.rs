@@ -191,7 +191,7 @@ impl World {
         let written = self.oracle.contents.remove(&new.file).unwrap_or_default();
         Ok(match &new.last {
             LastContent::Inline(bytes) => vec![Part::Inline(bytes.clone())],
-            LastContent::Proofs(_) => written,
+            LastContent::Proofs(_) | LastContent::Granted(_) => written,
         })
     }
 

@@ -132,7 +132,7 @@ fn finishes(publish: &Publish) -> OnInodes<'_> {
     let file = publish.file;
     let parts = match &publish.content {
         LastContent::Inline(content) => Some(inline(content)),
-        LastContent::Proofs(_) => None,
+        LastContent::Proofs(_) | LastContent::Granted(_) => None,
     };
     OnInodes::Finishes(file, parts)
 }
@@ -251,6 +251,7 @@ pub(super) fn on_names(change: &C) -> Result<OnNames, String> {
         | C::RenewDraft(_)
         | C::EndDraft(_)
         | C::WatchFiles(_)
+        | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)
         | C::FinishHeal { .. } => OnNames::Nothing,
@@ -346,6 +347,7 @@ pub(super) fn on_inodes(change: &C) -> OnInodes<'_> {
         | C::DiscardUnnamed(_)
         | C::MarkBlocks(_)
         | C::WatchFiles(_)
+        | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::SettleReferences(_)
         | C::AdvanceTime(_) => OnInodes::Nothing,

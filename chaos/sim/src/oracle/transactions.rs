@@ -327,6 +327,7 @@ fn carries_out(change: &ShardChange, undelete: bool) -> bool {
         | ShardChange::RenewDraft(_)
         | ShardChange::EndDraft(_)
         | ShardChange::WatchFiles(_)
+        | ShardChange::AllowLongLeases(_)
         | ShardChange::SettleReferences(_)
         | ShardChange::FinishHeal { .. } => false,
     }

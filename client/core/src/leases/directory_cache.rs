@@ -10,7 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::shard::{Dentry, Lease, LeaseDetail, LeasedFile, LeasedNames, ListEntry};
-use eggs_proto::{Attributes, Extent, FileTime, InodeId, LEASED_NAMES_MAX, Name, Time};
+use eggs_proto::{
+    Attributes, Extent, FileTime, InodeId, LEASE_MS, LEASED_NAMES_MAX, Name, ShardId, Time,
+};
 
 use super::file_cache::{CachedFile, FileCache, FileOrigin};
 
@@ -58,6 +60,8 @@ struct CachedDirectory {
     refused_until: Duration,
     /// True while a request for a lease is in progress.
     asking: bool,
+    /// True if the leader has recalled the lease that this request may bring.
+    is_recalled: bool,
     attributes: Option<Attributes>,
     /// Number of names, as of the last lease.
     size: u64,
@@ -252,7 +256,7 @@ impl DirectoryCache {
         if !is_wanted || now < directory.refused_until || directory.asking {
             return None;
         }
-        directory.asking = true;
+        (directory.asking, directory.is_recalled) = (true, false);
         if anew == Some(LeaseDetail::Extents) {
             directory.extents_until = now + EXTENTS_FRESH;
         }
@@ -310,7 +314,9 @@ impl DirectoryCache {
             return files;
         };
         directory.size = lease.attributes.size;
-        directory.until = asked + Duration::from_millis(lease.ms.into());
+        if !directory.is_recalled {
+            directory.until = asked + Duration::from_millis(lease.ms.into());
+        }
         let told = match lease.names {
             LeasedNames::AsKnown => None,
             LeasedNames::All(names) => Some((names, true)),
@@ -358,6 +364,15 @@ impl DirectoryCache {
         files
     }
 
+    /// Ends all leases of a shard, because its leader recalls one of them. The names stay, so a
+    /// renewal need not repeat them.
+    pub(crate) fn end_leases(&mut self, shard: ShardId) {
+        let all = self.directories.iter_mut();
+        for (_, directory) in all.filter(|(dir, _)| dir.shard() == shard) {
+            (directory.until, directory.is_recalled) = (Duration::ZERO, true);
+        }
+    }
+
     /// Returns what a name stands for.
     pub(crate) fn name(&self, now: Duration, dir: InodeId, name: &Name) -> NameState {
         let leased = self.leased(now, dir);
@@ -393,10 +408,11 @@ impl DirectoryCache {
         (self.directories.get(&origin.dir)?.since == origin.listing).then_some(origin.dir)
     }
 
-    /// Returns for how long no other client changes a directory.
+    /// Returns for how long no other client changes a directory, even if it recalls the lease.
     pub(crate) fn lease_left(&self, now: Duration, dir: InodeId) -> Duration {
-        self.leased(now, dir)
-            .map_or(Duration::ZERO, |directory| directory.until - now)
+        let left = |directory: &CachedDirectory| directory.until - now;
+        let left = self.leased(now, dir).map_or(Duration::ZERO, left);
+        left.min(Duration::from_millis(LEASE_MS))
     }
 
     /// Returns the attributes of an inode, including all finished changes of this client.

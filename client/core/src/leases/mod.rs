@@ -9,6 +9,7 @@
 mod directory_cache;
 mod file_cache;
 mod queries;
+mod recalls;
 #[cfg(test)]
 mod tests;
 
@@ -20,7 +21,7 @@ use eggs_proto::shard::{
     AddName, CreateFile, CreateSymlink, DiscardVersion, EndDraft, MarkDeleted, NewDentry, Publish,
     PublishTarget, RenameDentry, ShardChange, ShardReply, Touched, UndeleteFile, UnlinkFile,
 };
-use eggs_proto::{InodeId, Name, Time};
+use eggs_proto::{InodeId, Name, ShardId, Time};
 use parking_lot::Mutex;
 use rand::TryRng as _;
 use rand::rngs::SysRng;
@@ -39,6 +40,10 @@ pub(crate) struct DirectoryLeases(Mutex<LeaseState>);
 struct LeaseState {
     client: u64,
     cache: DirectoryCache,
+    /// The number under which the client awaits recalls. Unlike `client`, it never changes.
+    recall_owner: u64,
+    /// The shards whose recalls a task awaits, each with the end of its last long lease.
+    recallable: HashMap<ShardId, Duration>,
 }
 
 /// Returns the time of a clock that also runs while the machine sleeps, because leases expire then.
@@ -63,6 +68,8 @@ impl DirectoryLeases {
         Self(Mutex::new(LeaseState {
             client: unused_number(),
             cache: DirectoryCache::default(),
+            recall_owner: unused_number(),
+            recallable: HashMap::new(),
         }))
     }
 

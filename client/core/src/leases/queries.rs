@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, ShardRequest};
-use eggs_proto::{Attributes, InodeId, Name};
+use eggs_proto::{Attributes, InodeId, LEASE_MS, Name};
 
 use super::directory_cache::{DirectoryUse, KnownContent, NameState, QueryStamp};
 use super::{DirectoryLeases, now};
@@ -128,10 +128,10 @@ impl Inner {
     /// Acquires or renews the lease of a directory that the client uses often.
     async fn need(&self, dir: InodeId, used: DirectoryUse<'_>, deadline: Deadline) {
         let asked = now();
-        let (client, wanted) = {
+        let (client, recall_owner, wanted) = {
             let mut state = self.leases.0.lock();
             let wanted = state.cache.need(asked, dir, used);
-            (state.client, wanted)
+            (state.client, state.recall_owner, wanted)
         };
         let Some(wanted) = wanted else {
             return;
@@ -150,12 +150,16 @@ impl Inner {
             known: wanted.known,
             names_max: wanted.names_max,
             detail: wanted.detail,
+            recall_owner: self.config.accepts_long_leases.then_some(recall_owner),
         });
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         // Without a leader there is no lease. Then the caller sends its own query and waits for
         // that.
         let deadline = deadline.sooner(QUERY_ATTEMPT);
         if let Ok(ShardReply::Leased(lease)) = self.cluster.call_group(&call, deadline).await {
+            if lease.as_ref().is_some_and(|it| u64::from(it.ms) > LEASE_MS) {
+                self.await_lease_recalls(shard);
+            }
             asking.lease = lease;
         }
     }

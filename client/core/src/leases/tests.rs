@@ -207,7 +207,8 @@ impl World {
             }
             Event::ChangeAsked(change) => {
                 let now = self.instant();
-                let (turn, until) = self.leases.begin(now, change.client, Touched::One(DIR));
+                let turn = self.leases.begin(now, change.client, Touched::One(DIR));
+                let until = self.leases.recall(now, &turn, |_| false);
                 let due = until.map_or(self.now, |until| until - self.begin);
                 self.at(due, Event::ChangeDue(self.epoch, change, turn));
             }

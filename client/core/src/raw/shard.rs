@@ -1,8 +1,11 @@
 //! Requests to a shard.
 
-use eggs_cluster::{Deadline, GroupCall, GroupError, ReplicaChoice};
+use std::time::Duration;
+
+use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice};
 use eggs_proto::shard::{
-    ChangeRequest, FilePlace, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
+    ChangeRequest, FilePlace, RecallId, RecallRequest, ShardCall, ShardChange, ShardQuery,
+    ShardReply, ShardRequest,
 };
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 
@@ -176,5 +179,20 @@ impl Inner {
 pub(crate) fn unexpected(shard: ShardId) -> ClientError {
     ClientError::Protocol {
         what: GroupId::of_shard(shard).to_string(),
+    }
+}
+
+/// Answers a recall, and waits for the next one. Returns `None` if none comes within `patience`.
+pub(crate) async fn poll_recall(
+    cluster: &ClusterClient,
+    (shard, request): (ShardId, RecallRequest),
+    patience: Duration,
+    deadline: Deadline,
+) -> Result<Option<RecallId>, ClientError> {
+    let request = ShardRequest::AwaitRecall(request);
+    let call = GroupCall::to_shard(&ShardCall { shard, request }, 2 * patience);
+    match cluster.call_group(&call, deadline).await? {
+        ShardReply::Recall(recall) => Ok(recall),
+        _other => Err(unexpected(shard)),
     }
 }

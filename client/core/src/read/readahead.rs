@@ -2,7 +2,8 @@
 //!
 //! What was read ahead is wasted when the reader jumps. So a reader that has left a window behind
 //! gets a much smaller share of its run from then on: a program that loads the tensors of a mapped
-//! file in any order would otherwise fetch each byte three times.
+//! file in any order would otherwise fetch each byte three times. But tensors tend to have equal
+//! sizes. So the window reaches at once as far as the shorter of the last two runs did.
 //!
 //! The size of requests grows with the window. So one request to each block service returns its
 //! cells of several stripes.
@@ -35,6 +36,8 @@ pub(super) struct Readahead {
     window: u64,
     /// Whether the reader has left an open window.
     has_jumped: bool,
+    /// The lengths of the two runs before this one, in bytes.
+    earlier_runs: [u64; 2],
 }
 
 impl Readahead {
@@ -48,13 +51,18 @@ impl Readahead {
         let behind = slack.min(BEHIND.max(len) * 4);
         if offset > self.next + slack || offset + behind < self.next {
             self.has_jumped |= self.window > 0 && self.next < size;
+            self.earlier_runs = [self.run, self.earlier_runs[0]];
             (self.next, self.run, self.window) = (end, len, 0);
             return None;
         }
         if end > self.next {
             self.run += end - self.next;
             if self.has_jumped {
-                self.window = (self.run / RUN_PER_WINDOW).clamp(GRAIN, WINDOW_MAX);
+                let expected = self.earlier_runs[0].min(self.earlier_runs[1]);
+                self.window = match expected.checked_sub(self.run) {
+                    Some(rest) => rest.clamp(WINDOW_MIN, WINDOW_MAX),
+                    None => (self.run / RUN_PER_WINDOW).clamp(GRAIN, WINDOW_MAX),
+                };
             } else if self.window > 0 || self.next > 0 {
                 self.window = (self.run * 2).clamp(WINDOW_MIN, WINDOW_MAX);
             }
@@ -140,6 +148,19 @@ mod tests {
             wasted += far - (part + 1) * PART;
         }
         assert!(wasted < 64 * PART / 5, "{wasted}");
+    }
+
+    #[test]
+    fn the_third_part_of_equal_size_is_fetched_at_once() {
+        const PART: u64 = 8 << 20;
+        let mut ahead = Readahead::default();
+        for part in [40, 10] {
+            for offset in (part * PART..(part + 1) * PART).step_by(LEN as usize) {
+                let _ = ahead.note(offset, offset + LEN, SIZE);
+            }
+        }
+        assert_eq!(ahead.note(0, LEN, SIZE), None);
+        assert_eq!(ahead.note(LEN, 2 * LEN, SIZE), Some(LEN..PART));
     }
 
     #[test]

@@ -200,12 +200,15 @@ impl FileWriter {
     /// sends that request itself calls [`FileWriter::settle`] when the shard has accepted it.
     pub async fn new_content(&mut self) -> Result<NewContent, ClientError> {
         self.check_open()?;
+        self.grant = None; // of an attempt that has failed
         let inline = self.fits_inline().await?;
         if self.uploader.is_none() && inline {
             self.reserve().await?;
         }
         let last = if self.reserved && inline {
             LastContent::Inline(self.tail.to_vec())
+        } else if let Some(granted) = self.store_granted().await? {
+            LastContent::Granted(granted)
         } else {
             self.push_tail().await?;
             LastContent::Proofs(self.started().drain().await?)
@@ -223,6 +226,9 @@ impl FileWriter {
         self.closed = Some(ClosedReason::Linked);
         if let Some(uploader) = self.uploader.take() {
             uploader.settle();
+        }
+        if let Some(grant) = self.grant.take() {
+            grant.settle();
         }
     }
 }

@@ -2,17 +2,15 @@
 
 use std::time::Duration;
 
-use eggs_cluster::GroupCall;
 use eggs_proto::shard::{
-    DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft, ShardCall,
-    ShardReply, ShardRequest,
+    DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft,
 };
 use eggs_proto::{Attributes, Cookie, FileTime, InodeId, NewAttributes, RECALL_POLL_MS, ShardId};
 
 use super::writer::FileWriter;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
+use crate::raw::shard::poll_recall;
 
 /// A saved draft. Its owner renews it every [`DRAFT_RENEW_MS`](eggs_proto::DRAFT_RENEW_MS), and
 /// answers recalls with [`Client::await_recall`].
@@ -112,13 +110,13 @@ impl Client {
         shard: ShardId,
         request: RecallRequest,
     ) -> Result<Option<RecallId>, ClientError> {
-        let request = ShardRequest::AwaitRecall(request);
-        let attempt = Duration::from_millis(2 * RECALL_POLL_MS);
-        let call = GroupCall::to_shard(&ShardCall { shard, request }, attempt);
-        let reply = self.inner.cluster.call_group(&call, self.deadline());
-        match reply.await? {
-            ShardReply::Recall(recall) => Ok(recall),
-            _other => Err(unexpected(shard)),
-        }
+        let patience = Duration::from_millis(RECALL_POLL_MS);
+        poll_recall(
+            &self.inner.cluster,
+            (shard, request),
+            patience,
+            self.deadline(),
+        )
+        .await
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use eggs_cluster::Deadline;
 use eggs_proto::shard::{ExtentProofs, PlacedBlock, ReplaceBlocks};
-use eggs_proto::{BlockServiceId, EXCLUDE_MAX, MacTag, Refusal};
+use eggs_proto::{BlockServiceId, Checksum, EXCLUDE_MAX, MacTag, Refusal};
 use eggs_rpc::Payload;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::Mutex;
@@ -54,8 +54,9 @@ pub(super) async fn store_blocks(
     let mut writes: FuturesUnordered<_> = placed
         .into_iter()
         .filter_map(|place| {
-            let block = encoded.blocks.get(usize::from(place.index))?.clone();
-            Some(store.block(place, block))
+            let index = usize::from(place.index);
+            let block = encoded.blocks.get(index)?.clone();
+            Some(store.block(place, block, *encoded.checksums.get(index)?))
         })
         .collect();
     drop(encoded);
@@ -128,9 +129,12 @@ impl ExtentStore<'_> {
         &self,
         mut place: PlacedBlock,
         block: Payload,
+        checksum: Checksum,
     ) -> Result<(u8, MacTag), ClientError> {
         let mut tried = Vec::new();
         loop {
+            // The shard does not know these for a granted block.
+            (place.facts.size, place.facts.checksum) = (block.len() as u64, checksum);
             let service = place.facts.service;
             if !tried.contains(&service) {
                 tried.push(service);

@@ -66,6 +66,15 @@ impl UnsentTail {
         std::mem::take(&mut self.full)
     }
 
+    /// Returns all bytes, and keeps them. It copies the last chunk.
+    pub(super) fn to_rope(&self) -> ChunkRope {
+        let mut rope = self.full.clone();
+        if !self.last_bytes().is_empty() {
+            rope.push(Bytes::copy_from_slice(self.last_bytes()));
+        }
+        rope
+    }
+
     /// Copies all bytes into one vector.
     pub(super) fn to_vec(&self) -> Vec<u8> {
         self.copy(0..self.len()).into()

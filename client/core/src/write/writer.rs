@@ -11,7 +11,7 @@ use eggs_proto::{
 use super::chunk_pool::CHUNK_BYTES;
 use super::piece::{PieceContent, gather_bytes, split_hole};
 use super::tail::UnsentTail;
-use super::transient::NewFile;
+use super::transient::{NewFile, TransientFile};
 use super::uploader::{ExtentUploader, FilePiece};
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
@@ -49,6 +49,8 @@ pub struct FileWriter {
     pub(super) uploader: Option<ExtentUploader>,
     /// True if the inode was reserved. It gets its attributes only when the file is linked.
     pub(super) reserved: bool,
+    /// The grant whose blocks have a copy of the tail, until the shard has taken them over.
+    pub(super) grant: Option<Arc<TransientFile>>,
     /// Bytes that were not handed to the uploader yet.
     pub(super) tail: UnsentTail,
     /// Position of the tail in the file.
@@ -71,6 +73,7 @@ impl Client {
             note: note.to_owned(),
             uploader: None,
             reserved: false,
+            grant: None,
             tail: UnsentTail::default(),
             tail_offset: 0,
             policies: None,
@@ -237,7 +240,7 @@ impl FileWriter {
         Ok(self.policies.insert(policies).clone())
     }
 
-    fn plan(&self) -> NewFile {
+    pub(super) fn plan(&self) -> NewFile {
         NewFile {
             client: self.client.clone(),
             dir: self.dir,

@@ -82,6 +82,7 @@ const CHANGES: &[(&str, Sender)] = &[
     ("RenewDraft", Library("write/draft.rs")),
     ("EndDraft", Library("write/draft.rs")),
     ("WatchFiles", SHARD),
+    ("AllowLongLeases", SHARD),
     ("SettleAbandoned", COORDINATOR),
     ("BeginHeal", Library("heal/extent_healing.rs")),
     ("FinishHeal", Library("heal/extent_healing.rs")),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError, ClosedReason};
-use eggs_proto::shard::{Replace, ShardQuery, ShardReply, TransientInfo};
+use eggs_proto::shard::{LastContent, Replace, ShardQuery, ShardReply, TransientInfo};
 use eggs_proto::{AttributeChange, ExtentBody, InodeId, ProcessRole, Refusal, ShardId};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put, within};
@@ -186,4 +186,47 @@ async fn a_refused_link_can_be_tried_by_another_name_and_replacing_is_atomic() {
         client.lookup(ROOT, &name("taken")).await.unwrap().inode,
         new.inode
     );
+}
+
+#[tokio::test]
+async fn a_run_of_small_files_uses_granted_blocks_and_survives_refusals() {
+    let cluster = Cluster::start();
+    let client = cluster.client().await;
+    put(&client, ROOT, "taken", b"").await;
+    let mut granted = 0;
+    for number in 0..60 {
+        let (text, mut bytes) = (
+            number.to_string(),
+            noise(20_000 + 9_001 * number, number as u64),
+        );
+        let mut writer = client.create(ROOT, NEW, &text);
+        writer.reserve().await.unwrap();
+        writer.write(&bytes).await.unwrap();
+        let last = writer.new_content().await.unwrap().last;
+        let is_granted = matches!(last, LastContent::Granted(_));
+        granted += usize::from(is_granted);
+        let none = AttributeChange::default();
+        if is_granted && number % 5 == 0 {
+            let refused = writer.link(&name("taken"), Replace::Never, none).await;
+            assert!(matches!(
+                refused,
+                Err(ClientError::Refused(Refusal::Exists))
+            ));
+            if number % 2 == 0
+                && matches!(
+                    writer.new_content().await.unwrap().last,
+                    LastContent::Granted(_)
+                )
+            {
+                writer.write(b"more").await.unwrap();
+                bytes.extend_from_slice(b"more");
+            }
+        }
+        let linked = writer
+            .link(&name(&text), Replace::Never, none)
+            .await
+            .unwrap();
+        assert!(get(&client, linked.inode).await == bytes, "{text}");
+    }
+    assert!(granted > 10, "{granted} files used granted blocks");
 }

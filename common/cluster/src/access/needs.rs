@@ -303,6 +303,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         | C::ReportTrees(_)
         | C::SettleTrees(_)
         | C::WatchFiles(_)
+        | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::AdvanceTime(_)
         | C::BeginHeal(_)

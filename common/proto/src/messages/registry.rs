@@ -17,7 +17,7 @@ use crate::work::{WorkKind, WorkProgress, WorkStatus};
 use crate::{
     BlockServiceId, ClientIdentity, ClusterMap, Epoch, FailureDomainId, FeatureLevel, GroupId,
     InodeId, IssuedIdentity, NodeId, QuotaLimits, RequestId, Scheme, ServiceKey, ServiceState,
-    StorageClass, UnexpectedReply,
+    StorageClass, Time, UnexpectedReply,
 };
 
 /// A request to an `eggsshuckle` process. Any replica answers queries; the leader takes changes.
@@ -46,7 +46,7 @@ pub enum RegistryRequest {
         services: Vec<ServiceRegistration>,
     },
     /// Servers only: a process is alive. Not replicated one by one: the leader gathers them. →
-    /// `Done`
+    /// `Heard`, or `Done` while the leader cannot confirm that it leads
     Heartbeat {
         /// The process.
         node: NodeId,
@@ -595,6 +595,13 @@ pub enum RegistryReply {
     Grant(DashboardGrant),
     /// The same for several tokens.
     Grants(Vec<DashboardGrant>),
+    /// The answer to a heartbeat. It saves the process from asking for the map and the clocks.
+    Heard {
+        /// The current epoch of the cluster map.
+        epoch: Epoch,
+        /// The date of the cluster.
+        date: Time,
+    },
 }
 
 variants! {

@@ -581,7 +581,7 @@ fn registry() {
             LastKnown, LostProcesses,
             Data,
             Clock,
-            Grant, Grants,
+            Grant, Grants, Heard,
         ],
         [
             RegistryReply::Done,
@@ -612,6 +612,7 @@ fn registry() {
             },
             RegistryReply::Grant(crate::dashboard::grant()),
             RegistryReply::Grants(vec![crate::dashboard::grant()]),
+            RegistryReply::Heard { epoch: eggs_proto::Epoch(1), date: eggs_proto::Time(2) },
         ],
         expect![[r#"
             Done 00

@@ -195,7 +195,7 @@ fn parts_of_shard_messages() {
                 id: ID,
                 change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }),
             },
-            ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9, names_max: 10, detail: shard::LeaseDetail::Extents }),
+            ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9, names_max: 10, detail: shard::LeaseDetail::Extents, recall_owner: Some(11) }),
             ShardRequest::AwaitRecall(RecallRequest { owner: 8, answered: Some(RecallId(7)) }),
             ShardRequest::QueryPlaced {
                 place: FilePlace::Name(EntryName { dir: DIR, name: name() }),

@@ -111,8 +111,19 @@ fn what_is_published_and_how() {
         proofs: vec![Some(TAG), None],
     };
     pin!(
-        LastContent[Inline, Proofs],
-        [LastContent::Inline(vec![1]), LastContent::Proofs(vec![proofs])],
+        LastContent[Inline, Proofs, Granted],
+        [
+            LastContent::Inline(vec![1]),
+            LastContent::Proofs(vec![proofs]),
+            LastContent::Granted(eggs_proto::shard::GrantedExtent {
+                grant: FILE,
+                cookie: eggs_proto::Cookie(1),
+                size: 2,
+                layout: eggs_proto::ExtentLayout::for_size(2, eggs_proto::Scheme { data: 1, parity: 1 }, 1),
+                checksums: vec![eggs_proto::Checksum(3); 2],
+                proofs: vec![Some(TAG), None],
+            }),
+        ],
         expect![[r#"
             Inline 000101
             Proofs 01010102010808080808080808080808080808080800
@@ -197,6 +208,7 @@ fn shard_changes() {
             ConvertExtent,
             MarkBlocks,
             RelinkExtent, DiscardUnnamed, MarkDeleted, DiscardVersion, Loan,
+            AllowLongLeases,
         ],
         [
             ShardChange::CreateTransient(CreateTransient { dir, attributes: NEW, note: "x".into() }),
@@ -316,6 +328,7 @@ fn shard_changes() {
                 dir, holder: 8, stage: eggs_proto::shard::LoanStage::End,
                 changes: vec![eggs_proto::shard::LentChange::Rename { source: name(), target: name(), inode: FILE }],
             }),
+            ShardChange::AllowLongLeases(eggs_proto::shard::AllowLongLeases { dir }),
         ],
         expect![[r#"
             CreateTransient 008184808080808004a4030c0d011b000178

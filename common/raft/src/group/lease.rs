@@ -47,6 +47,8 @@ pub(crate) struct LeaseState {
     handed_over: AtomicU64,
     /// End of the longest [`LeaderLease`] granted so far.
     granted_until: Mutex<Option<Instant>>,
+    /// The last term in which this replica was seen to lead, and when that was first seen.
+    leadership: Mutex<Option<(u64, Instant)>>,
 }
 
 /// What the core has published.
@@ -117,6 +119,16 @@ impl LeaseState {
         // prevents it.
         self.is_valid_for(seen, lease)
             .then_some((term, until.into_std()))
+    }
+
+    /// Returns a time after this replica's election in its current term, or now if it follows.
+    pub(crate) fn leads_since(&self, raft: &Raft, node: NodeId) -> Instant {
+        let Some(term) = leads_in(raft, node) else {
+            return Instant::now();
+        };
+        let mut known = self.leadership.lock();
+        let current = known.filter(|(of, _)| *of == term);
+        known.insert(current.unwrap_or((term, Instant::now()))).1
     }
 
     /// Returns the term to pass to [`LeaseState::confirm`] after the core has confirmed a read.

@@ -147,7 +147,6 @@ impl ReadIndexes {
                 | PeerResponse::NoSuchGroup
                 | PeerResponse::Stopped
                 | PeerResponse::Malformed
-                | PeerResponse::Space(_)
                 | PeerResponse::Quiesced
                 | PeerResponse::StaysAwake
                 | PeerResponse::HasLeader

@@ -29,6 +29,7 @@ use eggs_proto::NodeId;
 use openraft::async_runtime::WatchReceiver;
 
 use crate::node::NodeInner;
+use crate::node::scan_pace::ScanRounds;
 
 /// Interval at which the positions of peers are stored.
 const ROUND: Duration = Duration::from_millis(100);
@@ -39,7 +40,7 @@ const COMMITS_EVERY: u32 = 10;
 pub(crate) async fn run(node: Weak<NodeInner>) {
     let mut rounds = tokio::time::interval(ROUND);
     rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    let mut alive = BTreeSet::new();
+    let (mut alive, mut scans) = (BTreeSet::new(), ScanRounds::default());
     for round in (0..COMMITS_EVERY).cycle() {
         rounds.tick().await;
         let Some(node) = node.upgrade() else {
@@ -52,7 +53,11 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
             node.log.witness.end_run();
         }
         node.log.store_seen_positions();
-        for group in node.groups.iter().filter(|_| round == 0) {
+        if round > 0 {
+            continue;
+        }
+        let covers = scans.begin(&node);
+        for group in node.groups.iter().filter(|group| covers(group)) {
             let metrics = group.replica.raft.metrics();
             let committed = metrics.borrow_watched().local_committed;
             group.replica.log.note_committed(committed);

@@ -190,7 +190,6 @@ impl PeerClient {
             PeerResponse::Prove(_) => "has not seen the history of this leader yet",
             PeerResponse::Forked => "has entries that this leader lacks",
             PeerResponse::Append(_)
-            | PeerResponse::Space(_)
             | PeerResponse::Vote(_)
             | PeerResponse::Transfer(_)
             | PeerResponse::Quiesced

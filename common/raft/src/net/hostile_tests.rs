@@ -190,6 +190,7 @@ fn answers() -> Vec<PeerResponse> {
         PeerResponse::Reclaimed,
         PeerResponse::Digest(Some(digest())),
         PeerResponse::Probe(ProbeResponse {
+            space: eggs_proto::registry::SpaceLevel::Ample,
             incarnation: 300,
             disputed: vec![3],
         }),

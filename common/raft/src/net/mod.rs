@@ -5,7 +5,6 @@
 //! **Invariant:** a replica that has just restarted grants no vote, because it has forgotten the
 //! leases that it granted.
 
-mod ask_space;
 mod checkpoint;
 mod client;
 mod commit_index;
@@ -21,7 +20,6 @@ mod tests;
 pub(crate) mod transport;
 pub(crate) mod wire;
 
-pub(crate) use ask_space::ask_space;
 pub(crate) use checkpoint::RECEIVER_SILENCE;
 pub(crate) use client::{GroupNetwork, PeerLinks};
 pub(crate) use commit_index::CommitNotices;

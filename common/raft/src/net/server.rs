@@ -132,14 +132,10 @@ impl PeerServer {
                 Some(_) | None => PeerResponse::Malformed,
             };
         }
-        let decoded = PeerRequest::decode(request);
-        if matches!(decoded, Some(PeerRequest::Space)) {
-            return PeerResponse::Space(self.space.own().level);
-        }
         let Some(replica) = self.replicas.get(&group) else {
             return PeerResponse::NoSuchGroup;
         };
-        let Some(request) = decoded else {
+        let Some(request) = PeerRequest::decode(request) else {
             return PeerResponse::Malformed;
         };
         if replica.fork_guard.is_forked() {
@@ -168,6 +164,7 @@ impl PeerServer {
         let disputed = request.quiesced.iter();
         let disputed = disputed.filter(|(group, term)| !is_right(*group, *term));
         PeerResponse::Probe(ProbeResponse {
+            space: self.space.own().level,
             incarnation: self.monitor.incarnation,
             disputed: disputed.map(|(group, _)| *group).collect(),
         })
@@ -224,8 +221,8 @@ impl ServedReplica {
                 let done = self.lease_reader.raft.handle_transfer_leader(request).await;
                 done.map_or(PeerResponse::Stopped, PeerResponse::Transfer)
             }
-            PeerRequest::Checkpoint(_) | PeerRequest::Space => PeerResponse::Malformed, // see `answer_one`
-            PeerRequest::Probe(_) => PeerResponse::Malformed, // belongs to no replica
+            PeerRequest::Checkpoint(_) => PeerResponse::Malformed, // see `answer_one`
+            PeerRequest::Probe(_) => PeerResponse::Malformed,      // belongs to no replica
             PeerRequest::Proof { vote, proof } => {
                 self.fork_guard.verify(self.view(), vote, &proof).await
             }

@@ -39,9 +39,7 @@ pub(crate) enum PeerRequest {
     PreVote(VoteRequest<TypeConfig>),
     Transfer(TransferLeaderRequest<TypeConfig>),
     Checkpoint(CheckpointPart),
-    /// The space level of the process, independent of the group.
-    Space,
-    /// The read index, requested by a follower. Older peers answer `Malformed`.
+    /// The read index, requested by a follower.
     ReadIndex,
     Quiesce(QuiesceRequest),
     /// Addressed to a process instead of a replica, with the group [`PROBE_GROUP`].
@@ -85,6 +83,8 @@ pub(crate) struct ProbeRequest {
 /// The process is alive.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ProbeResponse {
+    /// The space that is left on the disk of the peer.
+    pub(crate) space: SpaceLevel,
     /// Random number of this start of the process.
     pub(crate) incarnation: u64,
     /// Groups of the request that are not quiesced under this process.
@@ -128,7 +128,6 @@ pub(crate) enum PeerResponse {
     Malformed,
     /// The request took too long.
     Late,
-    Space(SpaceLevel),
     /// The read index: it covers every command that was answered before the request arrived.
     ReadIndex(u64),
     /// This replica does not lead. `leader` may lead.

@@ -76,6 +76,13 @@ impl Node {
         self.groups().filter_map(|group| decided(&group)).collect()
     }
 
+    /// True if all groups have been quiesced for some seconds, so that their members are the same.
+    pub fn is_at_rest(&self) -> bool {
+        let now = tokio::time::Instant::now();
+        self.groups()
+            .all(|group| group.replica.quiesce_state.is_resting(now))
+    }
+
     /// Learns newer memberships from the registry. This node may have been removed from a group
     /// without receiving the log entry.
     pub fn hear_of_members(&self, newer: &[GroupMembers]) {

@@ -19,7 +19,7 @@ use crate::group::members::MemberChange;
 use crate::node::NodeInner;
 use crate::node::catch_up::{self, LogBudget};
 use crate::node::reclaim;
-use crate::node::scan_pace::pause_after;
+use crate::node::scan_pace::{ScanRounds, pause_after};
 use crate::storage::state::CompactionPolicy;
 
 const ROUND: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
     let mut up_to_date_since = BTreeMap::new();
     let mut left = reclaim::LeftReplicas::default();
     let mut compaction = CompactionPolicy::default();
-    let mut due = Instant::now();
+    let (mut due, mut rounds) = (Instant::now(), ScanRounds::default());
     loop {
         tokio::time::sleep_until(due).await;
         let Some(node) = node.upgrade() else {
@@ -49,7 +49,8 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         let logs = node.groups.iter().map(|group| group.replica.log.bytes());
         let large_log_bytes = large_log_bytes(&node.limits, logs);
         let mut budget = LogBudget::new(node.limits.catch_up_bytes, &node.space.own());
-        for group in &node.groups {
+        let covers = rounds.begin(&node);
+        for group in node.groups.iter().filter(|group| covers(group)) {
             check_running(&node, group);
             limit_log(&node, group, large_log_bytes, &mut budget).await;
             reclaim::maintain(&node, group, &mut left).await;
@@ -71,6 +72,9 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
         // Compaction needs temporary space. A failed write for lack of space would stop the store.
         if node.space.own().level == SpaceLevel::Ample {
             compaction.adjust(&node.state);
+        }
+        if !misplaced.is_empty() || node.space.own().level != SpaceLevel::Ample {
+            rounds.cover_all();
         }
         hand_back(&misplaced, &mut up_to_date_since).await;
         due = Instant::now() + pause_after(due, ROUND);

@@ -1,16 +1,42 @@
-//! Stretches the pauses of periodic work on all groups while the process lacks processor time.
+//! Limits the cost of periodic work on all groups.
 //!
 //! A scan of 256 groups takes about a millisecond. At a fixed rate, the scans would use up all the
 //! time of a starved process, and leave none for the elections that they are meant to bring about.
+//! So their pauses stretch. And most scans leave out the groups that rest.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::Group;
+use crate::node::NodeInner;
+
 /// A scan that ends later than this after it was due stretches the next pause in proportion.
 const LAG_NORMAL: Duration = Duration::from_millis(10);
 /// A pause is at most so many times its period.
 const STRETCH_MAX: f64 = 5.0;
+
+/// One of so many scans covers the groups that rest.
+const FULL_SCAN_EVERY: u32 = 8;
+
+/// Decides which groups the scans of one task cover.
+#[derive(Default)]
+pub(crate) struct ScanRounds(u32);
+
+impl ScanRounds {
+    /// Begins a scan, and returns whether it covers a group. It covers all while a peer is missing.
+    pub(crate) fn begin(&mut self, node: &NodeInner) -> impl Fn(&Group) -> bool + use<> {
+        let is_full = self.0 == 0 || !node.monitor.detector().are_all_alive();
+        self.0 = (self.0 + 1) % FULL_SCAN_EVERY;
+        let now = Instant::now();
+        move |group| is_full || !group.replica.quiesce_state.is_resting(now)
+    }
+
+    /// Makes the next scan cover all groups.
+    pub(crate) const fn cover_all(&mut self) {
+        self.0 = 0;
+    }
+}
 
 /// The time between a scan that was due at `due` and has just ended, and the next one.
 pub(crate) fn pause_after(due: Instant, period: Duration) -> Duration {

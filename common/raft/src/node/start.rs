@@ -41,7 +41,6 @@ pub(crate) struct NodeBuilder {
     state: Arc<StateDb>,
     fatal: FaultReporter,
     peer_links: Arc<PeerLinks>,
-    transport: Arc<dyn Transport>,
     space: Arc<PeerSpace>,
     digests: Arc<DigestStore>,
     monitor: Arc<PeerMonitor>,
@@ -81,10 +80,9 @@ impl NodeBuilder {
             inner: transport,
         });
         let monitor = PeerMonitor::new(config.node, Arc::clone(&transport), config.timing);
-        let peer_links = PeerLinks::new(Arc::clone(&transport), config.timing);
+        let peer_links = PeerLinks::new(transport, config.timing);
         let space = Arc::new(PeerSpace::new(config.node));
         Ok(Self {
-            transport,
             space,
             config,
             raft: Arc::new(raft),
@@ -138,7 +136,7 @@ impl NodeBuilder {
         });
         let elections = tokio::spawn(elections(begun, votes_from, self.config.timing));
         let maintenance = tokio::spawn(maintenance::run(Arc::downgrade(&shared)));
-        let space = tokio::spawn(space::run(Arc::downgrade(&shared), self.transport));
+        let space = tokio::spawn(space::run(Arc::downgrade(&shared)));
         let compare = tokio::spawn(scrub::run(Arc::downgrade(&shared)));
         scrub::begin(&shared);
         let history = tokio::spawn(history::run(Arc::downgrade(&shared)));

@@ -13,6 +13,7 @@ use eggs_proto::{GroupId, NodeId};
 
 use crate::Group;
 use crate::node::NodeInner;
+use crate::node::scan_pace::ScanRounds;
 
 const ROUND: Duration = Duration::from_secs(1);
 /// A replica is late after this many rounds.
@@ -69,17 +70,22 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
     // The first round is at once, so that a restart does not interrupt the report of a fork.
     let mut rounds = tokio::time::interval(ROUND);
     rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut scans = ScanRounds::default();
     loop {
         rounds.tick().await;
         let Some(node) = node.upgrade() else {
             return;
         };
         let mut troubles = Vec::new();
-        for group in &node.groups {
+        let covers = scans.begin(&node);
+        for group in node.groups.iter().filter(|group| covers(group)) {
             let found = watches.entry(group.id()).or_default().check(&node, group);
             let group = group.id();
             let found = found.into_iter();
             troubles.extend(found.map(|(node, kind)| ReplicaTrouble { group, node, kind }));
+        }
+        if !troubles.is_empty() {
+            scans.cover_all();
         }
         troubles.sort_by_key(|trouble| trouble.kind);
         troubles.truncate(TROUBLES_MAX);

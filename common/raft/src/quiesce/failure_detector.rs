@@ -105,6 +105,10 @@ impl Detector {
         self.peers.keys().copied()
     }
 
+    pub(crate) fn are_all_alive(&self) -> bool {
+        self.watched().all(|peer| self.status(peer).is_alive())
+    }
+
     /// The peer has answered the probe that was sent at `asked`.
     pub(crate) fn answered(&mut self, peer: NodeId, asked: Duration, incarnation: u64) {
         let round_trip = self.now().saturating_sub(asked);

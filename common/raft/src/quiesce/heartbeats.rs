@@ -14,6 +14,7 @@ use openraft::async_runtime::WatchReceiver;
 use super::agree;
 use crate::group::Group;
 use crate::node::NodeInner;
+use crate::node::scan_pace::ScanRounds;
 
 /// Runs until the node is dropped.
 pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
@@ -24,19 +25,25 @@ pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
     };
     // Positions of the groups that this node leads. Asking all groups in each period costs more.
     let mut led = BTreeSet::new();
+    let mut scans = ScanRounds::default();
     loop {
         tokio::select! {
             _ = heartbeats.tick() => {}
             Some((at, leads)) = changes.next() => {
                 if leads { led.insert(at) } else { led.remove(&at) };
+                if let Some(node) = node.upgrade() {
+                    node.groups[at].leads_since(); // the first call of a term notes the time
+                }
                 continue;
             }
         }
         let Some(node) = node.upgrade() else {
             return;
         };
+        let covers = scans.begin(&node);
         for group in led.iter().map(|at| &node.groups[*at]) {
-            if group.replica.quiesce_state.is_quiesced() && !agree::has_new_entries(group) {
+            let is_quiesced = group.replica.quiesce_state.is_quiesced();
+            if is_quiesced && !(covers(group) && agree::has_new_entries(group)) {
                 continue;
             }
             if !group.is_leader() {

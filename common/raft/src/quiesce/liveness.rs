@@ -6,38 +6,46 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_proto::{GroupId, NodeId};
 use openraft::async_runtime::WatchReceiver;
+use tokio::time::Instant;
 
 use super::failure_detector::BACKOFF_MAX;
-use super::peer_monitor::{PROBE_PERIOD, PeerMonitor};
+use super::peer_monitor::{PROBE_PERIOD, PROBE_PERIOD_IN_DOUBT, PeerMonitor};
 use crate::TransportError;
 use crate::group::Group;
 use crate::net::{PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse, wire};
 use crate::node::NodeInner;
+use crate::node::scan_pace::ScanRounds;
 
-/// Every tenth probe lists the groups that are quiesced under the peer. The peer disputes wrong
+/// One probe in this time lists the groups that are quiesced under the peer. The peer disputes wrong
 /// entries.
-const CLAIM_EVERY: u64 = 10;
+const CLAIM_EVERY: Duration = Duration::from_secs(1);
 /// Delay before the next probe after a failed connection.
 const RETRY_DELAY: Duration = Duration::from_millis(15);
 
 /// Probes all members of this node's groups until the node is dropped.
 pub(crate) async fn run(node: Weak<NodeInner>) {
-    let mut round = 0;
+    let (mut claim_at, mut scans) = (Instant::now(), ScanRounds::default());
     loop {
         let Some(node) = node.upgrade() else {
             return;
         };
-        let members = (round % CLAIM_EVERY == 0).then(|| members(&node));
-        let peers: Vec<NodeId> = {
+        let now = Instant::now();
+        let is_claiming = now >= claim_at;
+        if is_claiming {
+            claim_at = now + CLAIM_EVERY;
+        }
+        let may_differ = is_claiming && node.groups.iter().any(scans.begin(&node));
+        let members = may_differ.then(|| members(&node));
+        let (peers, are_all_alive): (Vec<NodeId>, _) = {
             let mut detector = node.monitor.detector();
-            detector.look(tokio::time::Instant::now());
+            detector.look(now);
             if let Some(members) = members {
                 detector.watch(members.into_iter());
             }
-            detector.watched().collect()
+            (detector.watched().collect(), detector.are_all_alive())
         };
         for peer in peers {
-            let claims = if round % CLAIM_EVERY == 0 {
+            let claims = if is_claiming {
                 claims(&node, peer)
             } else {
                 Vec::new()
@@ -45,11 +53,15 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
             let to_whom = (Arc::clone(&node.monitor), Arc::downgrade(&node));
             tokio::spawn(exchange(to_whom, peer, claims));
         }
-        round += 1;
+        let period = if are_all_alive {
+            PROBE_PERIOD
+        } else {
+            PROBE_PERIOD_IN_DOUBT
+        };
         let monitor = Arc::clone(&node.monitor);
         drop(node);
         tokio::select! {
-            () = tokio::time::sleep(PROBE_PERIOD) => {}
+            () = tokio::time::sleep(period) => {}
             () = monitor.doubt.notified() => tokio::time::sleep(RETRY_DELAY).await,
         }
         monitor.news.notify_one();
@@ -132,6 +144,7 @@ fn take(
         .detector()
         .answered(peer, asked, answer.incarnation);
     node.peer_links.link(peer).note_answer();
+    node.space.heard(peer, answer.space, Instant::now());
     for (group, term) in claims {
         if answer.disputed.contains(group)
             && let Some(group) = node.find(GroupId(*group))

@@ -16,10 +16,12 @@ use super::quiesce_state::QuiesceState;
 use crate::storage::state::Raft;
 use crate::{Timing, Transport};
 
-/// Interval of the probes to a peer.
-pub(crate) const PROBE_PERIOD: Duration = Duration::from_millis(100);
+/// Interval of the probes to a peer. A dead leader is noticed within half of its lease.
+pub(crate) const PROBE_PERIOD: Duration = Duration::from_millis(250);
+/// Their interval while a peer does not answer.
+pub(crate) const PROBE_PERIOD_IN_DOUBT: Duration = Duration::from_millis(100);
 /// Maximum time that the detector counts between two checks.
-const STEP_MAX: Duration = Duration::from_millis(200);
+const STEP_MAX: Duration = Duration::from_millis(300);
 
 /// Monitors the peer processes.
 pub(crate) struct PeerMonitor {

@@ -12,6 +12,9 @@ use crate::storage::kv::{Bug, planted};
 /// The usual upper limit for the time that a quorum needs to confirm a leader.
 const CONFIRMATION: Duration = Duration::from_millis(100);
 
+/// A group rests once it has been quiesced for this time. Each scan has seen its state by then.
+const RESTS_AFTER_MS: u64 = 3_000;
+
 /// Result of [`QuiesceState::touch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WakeResult {
@@ -46,6 +49,8 @@ pub(crate) struct QuiesceState {
     unleased_ms: AtomicU64,
     /// As leader: one more than the term in which it transferred its leadership; 0 if never.
     handed_over: AtomicU64,
+    /// As leader or follower: from when the group rests, in milliseconds since `begin`.
+    rests_from_ms: AtomicU64,
     /// True while the members are asked to quiesce.
     asking: AtomicBool,
     /// False during the vote pause after a restart.
@@ -62,6 +67,7 @@ impl QuiesceState {
             woken_ms: AtomicU64::new(0),
             unleased_ms: AtomicU64::new(0),
             handed_over: AtomicU64::new(0),
+            rests_from_ms: AtomicU64::new(u64::MAX),
             asking: AtomicBool::new(false),
             campaigns: AtomicBool::new(false),
             follower: Mutex::default(),
@@ -77,6 +83,7 @@ impl QuiesceState {
         // Store first, then check. `quiesce` does the same in reverse, so one of the two sees the
         // other.
         self.active_ms.store(self.now_ms(), Ordering::SeqCst);
+        self.end_rest();
         if self.is_quiesced() && self.quiesced_after.swap(0, Ordering::SeqCst) != 0 {
             self.woken_ms.store(self.now_ms(), Ordering::Relaxed);
             WakeResult::Woken
@@ -131,11 +138,28 @@ impl QuiesceState {
 
     /// Quiesces the group after the entry `index`, unless it was active within `idle`.
     pub(crate) fn quiesce(&self, index: u64, idle: Duration) {
+        self.begin_rest();
         self.quiesced_after
             .store(index.saturating_add(1), Ordering::SeqCst);
         if self.idle() < idle {
             self.quiesced_after.store(0, Ordering::SeqCst);
+            self.end_rest();
         }
+    }
+
+    /// True if the group has been quiesced for some seconds. It is only a hint for periodic scans.
+    pub(crate) fn is_resting(&self, now: Instant) -> bool {
+        let now_ms = now.saturating_duration_since(self.begin).as_millis();
+        now_ms >= self.rests_from_ms.load(Ordering::Relaxed).into()
+    }
+
+    fn begin_rest(&self) {
+        let from_ms = self.now_ms().saturating_add(RESTS_AFTER_MS);
+        self.rests_from_ms.store(from_ms, Ordering::Relaxed);
+    }
+
+    fn end_rest(&self) {
+        self.rests_from_ms.store(u64::MAX, Ordering::Relaxed);
     }
 
     /// This leader transfers its leadership. Consensus accepts no more proposals in this term, even
@@ -172,6 +196,7 @@ impl QuiesceState {
     /// The leader has sent new entries, so the follower is awake.
     pub(crate) fn wake_follower(&self) {
         self.follower.lock().quiesced_in = None;
+        self.end_rest();
     }
 
     /// The follower has accepted a message from the leader of this term.
@@ -182,6 +207,7 @@ impl QuiesceState {
     /// The follower agrees to quiesce in this term.
     pub(crate) fn quiesce_follower(&self, term: u64) {
         self.follower.lock().quiesced_in = Some(term);
+        self.begin_rest();
     }
 
     /// The leader disputes that the group is quiesced in this term.
@@ -189,12 +215,14 @@ impl QuiesceState {
         let mut follower = self.follower.lock();
         if follower.quiesced_in == Some(term) {
             *follower = FollowerState::default();
+            self.end_rest();
         }
     }
 
     /// The leader's process has restarted, so its earlier messages are void.
     pub(crate) fn forget_leader(&self) {
         *self.follower.lock() = FollowerState::default();
+        self.end_rest();
     }
 
     /// True if the successor should campaign now: the leader's lease has ended here, and the last

@@ -7,7 +7,8 @@ use std::time::Duration;
 use eggs_cluster::ClusterClient;
 use eggs_proto::damage::{DataNews, RefusedWrite};
 use eggs_proto::shard::{
-    AddExtent, ClearPolicy, ContentChange, CreateWithExtent, LastContent, SetPolicy, ShardChange,
+    AddExtent, ClearPolicy, ContentChange, CreateWithExtent, LastContent, LentChange, SetPolicy,
+    ShardChange,
 };
 use eggs_proto::{ClusterMap, ExtentLayout, InodeId, PolicyKind, Refusal};
 use parking_lot::Mutex;
@@ -42,11 +43,19 @@ impl WatchedChange {
                 let mut proofs = extents.iter().flat_map(|extent| &extent.proofs);
                 proofs.any(Option::is_none).then_some(Self::DegradedWrite)
             }
+            LastContent::Granted(granted) => granted
+                .proofs
+                .contains(&None)
+                .then_some(Self::DegradedWrite),
             LastContent::Inline(_) => None,
         };
         match change {
             ShardChange::Publish(publish) => degraded(&publish.content),
             ShardChange::SaveDraft(draft) => degraded(&draft.content.last),
+            ShardChange::Loan(batch) => batch.changes.iter().find_map(|change| match change {
+                LentChange::Publish { file, .. } => degraded(&file.content.last),
+                LentChange::Unlink { .. } | LentChange::Rename { .. } => None,
+            }),
             ShardChange::Commit(commit) => {
                 let (ContentChange::Extend { content, .. }
                 | ContentChange::Replace { content, .. }) = &commit.change

@@ -5,15 +5,19 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use eggs_host::not_read;
+use eggs_machine::{Command, StoreRead};
+use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
-    LeaseRequest, LoanBatch, LoanStage, RecallRequest, ShardChange, ShardReply,
+    AllowLongLeases, LeaseRequest, LoanBatch, LoanStage, RecallRequest, ShardChange, ShardReply,
 };
-use eggs_proto::{CallError, CallResult, Refusal, RequestId, ShardId};
+use eggs_proto::{CallError, CallResult, LEASE_MS, Refusal, RequestId, ShardId, Time, encode};
 use eggs_raft::Group;
+use eggs_rpc::clock;
+use eggs_shard::ShardCommand;
 use eggs_shard::leader::{
     Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader, ShardView,
 };
@@ -21,6 +25,9 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::service::{RequestContext, ShardService};
+
+/// The time-out for proposing a record of long leases.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The leaders of all shards.
 pub(super) struct ShardLeaders(Arc<[Mutex<RunningLeader>]>);
@@ -146,18 +153,10 @@ impl ShardService {
         {
             return Err(Refusal::Unsupported.into());
         }
-        let steady = group.clock().steady;
+        let (steady, since) = (group.clock().steady, group.leads_since());
         let pending = group
             .read_local(|store| {
-                PendingRequest::change(
-                    ShardView {
-                        shard,
-                        store,
-                        steady,
-                    },
-                    client,
-                    &change,
-                )
+                PendingRequest::change(view(shard, store, steady), since, client, &change)
             })
             .map_err(|fault| self.fault.report(&fault))?;
         let turn = self.await_turn((group, shard), caller.deadline, pending);
@@ -217,21 +216,41 @@ impl ShardService {
         };
         let steady = group.clock().steady;
         let rules = &mut self.leaders.of(shard).rules;
-        group
-            .read_local(|store| {
-                rules.grant(
-                    Instant::now(),
-                    ShardView {
-                        shard,
-                        store,
-                        steady,
-                    },
-                    reign,
-                    wanted,
-                )
-            })
-            .map_err(|fault| self.fault.report(&fault))?
-            .map_err(CallError::Refused)
+        let granted = group.read_local(|store| {
+            let view = view(shard, store, steady);
+            let reply = rules.grant(Instant::now(), view, reign, wanted)?;
+            if let (Ok(ShardReply::Leased(Some(lease))), Some(_)) = (&reply, wanted.recall_owner)
+                && u64::from(lease.ms) <= LEASE_MS
+                && let Some(record) = rules.wanted_record(view, clock::date(), wanted.dir)?
+            {
+                tokio::spawn(allow_long_leases(group.clone(), record));
+            }
+            Ok(reply)
+        });
+        Ok(granted.map_err(|fault| self.fault.report(&fault))??)
+    }
+}
+
+/// Proposes the record of long leases. If that fails, clients go on with ordinary leases.
+async fn allow_long_leases(group: Group, record: AllowLongLeases) {
+    if group.space() != SpaceLevel::Ample {
+        return;
+    }
+    let (header, body) = (
+        group.header(None),
+        encode(&ShardCommand::plain(record.into())),
+    );
+    let deadline = Instant::now() + RECORD_TIMEOUT;
+    if let Err(error) = group.propose(Command { header, body }, deadline).await {
+        tracing::debug!(%error, "cannot record long leases");
+    }
+}
+
+const fn view(shard: ShardId, store: &dyn StoreRead, steady: Time) -> ShardView<'_> {
+    ShardView {
+        shard,
+        store,
+        steady,
     }
 }
 

@@ -138,7 +138,7 @@ impl ShardService {
             }
             ShardRequest::Lease(mut wanted) => {
                 if caller.is_restricted {
-                    wanted.detail = LeaseDetail::Attributes;
+                    (wanted.detail, wanted.recall_owner) = (LeaseDetail::Attributes, None);
                 }
                 let answer = self.lease(&group, shard, caller, &wanted).await;
                 (answer, MetadataOperation::Query)

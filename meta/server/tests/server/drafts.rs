@@ -117,6 +117,7 @@ async fn followers_send_a_query_that_meets_a_draft_to_the_leader() {
         assert!(began.elapsed() < BOUND, "{answered} replicas answered");
     }
     let lease = ShardRequest::Lease(LeaseRequest {
+        recall_owner: None,
         client: CLIENT + 1,
         dir,
         known: 0,

@@ -257,6 +257,7 @@ async fn only_the_roots_of_an_identity_are_accessible() {
         }
     }
     let lease = LeaseRequest {
+        recall_owner: None,
         client: 1,
         dir: secret.1,
         known: 0,

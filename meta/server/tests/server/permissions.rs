@@ -168,6 +168,7 @@ async fn a_closed_directory_hides_all_below_it() {
     read(&c, far).await.unwrap();
     is_denied(list(&c, home).await, "list without r");
     let lease = ShardRequest::Lease(LeaseRequest {
+        recall_owner: None,
         client: 1,
         dir: home,
         known: 0,

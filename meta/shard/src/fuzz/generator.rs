@@ -373,6 +373,9 @@ impl ChangeGenerator {
                 proofs: self.proofs(bench, file, offset),
             }),
             _ if self.below(4) == 0 => C::AdvanceTime(AdvanceTime),
+            _ if self.below(3) == 0 => {
+                eggs_proto::shard::AllowLongLeases { dir: self.dir() }.into()
+            }
             _ => C::KeepAlive(KeepAlive { file, cookie }),
         }
     }

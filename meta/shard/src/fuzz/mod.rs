@@ -126,6 +126,7 @@ fn directories(bench: &Bench) -> BTreeMap<InodeId, Lease> {
     let read = StateReader::new(ShardId(0), &bench.store);
     let seen = inodes.into_iter().filter_map(|dir| {
         let wanted = LeaseRequest {
+            recall_owner: None,
             client: 1,
             dir,
             known: 0,

@@ -5,15 +5,18 @@ use std::time::Duration;
 use eggs_proto::shard::{
     Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames, ListEntry, ShardReply,
 };
-use eggs_proto::{InodeId, InodeKind, LEASED_NAMES_MAX, Refusal};
+use eggs_proto::{InodeId, InodeKind, LEASE_MS, LEASED_NAMES_MAX, LONG_LEASE_MS, Refusal};
 
 use crate::queries;
 use crate::result::{OpReply, OpResult};
 use crate::state::StateReader;
 
-/// The longest duration of a lease, and so the longest wait for a change. Clients renew their
-/// leases ten times a second.
-pub const LEASE_MAX: Duration = Duration::from_millis(100);
+/// The longest duration of an ordinary lease, and so the longest wait for a live holder.
+pub const LEASE_MAX: Duration = Duration::from_millis(LEASE_MS);
+/// The duration of a long lease, as leaders count it.
+pub(super) const LONG_LEASE: Duration = Duration::from_millis(LONG_LEASE_MS);
+/// Its holder counts a tenth less, because its clock may be slower.
+pub(super) const LONG_LEASE_TOLD: Duration = Duration::from_millis(LONG_LEASE_MS / 10 * 9);
 
 /// A lease has the extents of at most so many files, because each costs two reads of the state.
 const LAYOUTS_MAX: usize = 512;

@@ -3,9 +3,10 @@
 //! A client with a lease answers lookups in the directory from its cache. Before another client
 //! changes the directory, the leader waits until the lease has ended.
 //!
-//! Leases exist only in the leader's memory. None outlasts the leader lease: the time in which no
-//! other replica can become leader. See [Gray and Cheriton,
-//! 1989](https://doi.org/10.1145/74850.74870).
+//! Leases exist only in the leader's memory. An ordinary one ends within the leader lease: the time
+//! in which no other replica can become leader. A long one may outlast it, so the record of its
+//! directory warns the next leader. The leader recalls a long lease instead of waiting for its end.
+//! See [Gray and Cheriton, 1989](https://doi.org/10.1145/74850.74870).
 //!
 //! The module does no I/O. The caller passes the time and does the waiting.
 //!
@@ -19,10 +20,16 @@ use std::time::{Duration, Instant};
 use eggs_proto::shard::Touched;
 use eggs_proto::{CallError, CallResult, InodeId};
 
+use super::grant::{LEASE_MAX, LONG_LEASE};
+
 /// The largest number of directories with leases in one shard. Further requests get none.
 const DIRECTORIES_MAX: usize = 4096;
 /// The largest number of clients with a lease of the same directory.
-const HOLDERS_MAX: usize = 16;
+const HOLDERS_MAX: usize = 32;
+/// So many of them may have a long one. Further clients take turns with ordinary leases.
+const LONG_HOLDERS_MAX: usize = 16;
+/// A directory is worth a record of long leases once clients have asked for so many leases.
+const REQUESTS_PER_RECORD: u32 = 3;
 /// After a change had to wait for leases of a directory, the leader grants none for this time. The
 /// time doubles with each wait in a row.
 const QUIET_MIN: Duration = Duration::from_secs(5);
@@ -50,6 +57,8 @@ struct LeasedDirectory {
     changing: Vec<u64>,
     /// The start of the last wait for leases, and the number of waits in a row.
     waited: Option<(Instant, u32)>,
+    /// The requests that got an ordinary lease for lack of a record.
+    requests: u32,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,6 +69,8 @@ struct ClientLease {
     until: Instant,
     /// Set when another client changes the directory. The next grant then gets a new number.
     last: bool,
+    /// Set for a long lease: the owner that answers its recall.
+    recall_owner: Option<u64>,
 }
 
 /// A pending change. The caller returns it to [`Leases::end`].
@@ -124,34 +135,27 @@ fn quiet_until((since, times): (Instant, u32)) -> Instant {
 
 impl Leases {
     /// Begins a change. From now on, only `client` can get a lease of the directories that the
-    /// change may alter. Returns the time to wait for before proposing the change.
-    pub fn begin(
-        &mut self,
-        now: Instant,
-        client: u64,
-        touched: Touched,
-    ) -> (Turn, Option<Instant>) {
+    /// change may alter. [`Leases::recall`] tells when the caller may propose the change.
+    pub fn begin(&mut self, now: Instant, client: u64, touched: Touched) -> Turn {
         self.begun += 1;
-        let pending = Turn {
-            client,
-            touched,
-            number: self.begun,
-        };
-        let until = match touched {
-            Touched::None => None,
+        match touched {
+            Touched::None => {}
             Touched::One(dir) => {
                 let directory = self.directories.entry(dir).or_default();
                 directory.changing.push(client);
-                end_others(directory, now, client)
+                end_others(directory, now, client);
             }
             Touched::Any => {
                 self.any += 1;
                 let all = self.directories.values_mut();
-                all.filter_map(|directory| end_others(directory, now, client))
-                    .max()
+                all.for_each(|directory| end_others(directory, now, client));
             }
-        };
-        (pending, until)
+        }
+        Turn {
+            client,
+            touched,
+            number: self.begun,
+        }
     }
 
     /// Ends a change.
@@ -195,10 +199,10 @@ impl Leases {
         id: u64,
     ) -> Option<u64> {
         if leader.epoch != self.epoch {
-            // Another leader did not know these leases and did not wait for them.
+            // Another leader may have changed any directory since.
             self.epoch = leader.epoch;
             for directory in self.directories.values_mut() {
-                directory.leases.clear();
+                directory.leases.iter_mut().for_each(|it| it.last = true);
             }
         }
         if self.any > 0 || self.undecided.is_some() || leader.until <= now {
@@ -238,29 +242,79 @@ impl Leases {
             id,
             until,
             last: false,
+            recall_owner: None,
         });
         Some(id)
     }
+
+    /// Turns a lease that was just granted into a long one. Returns false if it stays as it is.
+    pub fn lengthen(&mut self, now: Instant, (client, dir): (u64, InodeId), owner: u64) -> bool {
+        let Some(directory) = self.directories.get_mut(&dir) else {
+            return false;
+        };
+        let is_long = |lease: &&ClientLease| lease.recall_owner.is_some() && lease.until > now;
+        let others = directory.leases.iter().filter(|it| it.client != client);
+        // A change under way may end the record of long leases sooner than this lease.
+        if !directory.changing.is_empty() || others.filter(is_long).count() >= LONG_HOLDERS_MAX {
+            return false;
+        }
+        let held = directory.leases.iter_mut().find(|it| it.client == client);
+        held.map(|held| (held.until, held.recall_owner) = (now + LONG_LEASE, Some(owner)))
+            .is_some()
+    }
+
+    /// Counts a request that a long lease could have saved. Returns true if the directory is worth
+    /// the commit of a record now.
+    pub fn count_request(&mut self, dir: InodeId) -> bool {
+        self.directories.get_mut(&dir).is_some_and(|directory| {
+            directory.requests = (directory.requests + 1) % REQUESTS_PER_RECORD;
+            directory.requests == 0
+        })
+    }
+
+    /// Recalls the long leases that a change waits for. Returns the end of its wait.
+    ///
+    /// `recall` returns true if an owner has answered since the change began. Its kernel may still
+    /// have answers, so its lease then ends like an ordinary one.
+    pub fn recall(
+        &mut self,
+        now: Instant,
+        turn: &Turn,
+        mut recall: impl FnMut(u64) -> bool,
+    ) -> Option<Instant> {
+        let directories = match turn.touched {
+            Touched::None => return None,
+            Touched::One(dir) => self.directories.range_mut(dir..=dir),
+            Touched::Any => self.directories.range_mut::<InodeId, _>(..),
+        };
+        let leases = directories.flat_map(|(_, directory)| &mut directory.leases);
+        let mut until = None;
+        for lease in leases.filter(|it| it.client != turn.client && it.until > now) {
+            if lease.recall_owner.is_some_and(&mut recall) {
+                (lease.until, lease.recall_owner) = (lease.until.min(now + LEASE_MAX), None);
+            }
+            until = until.max(Some(lease.until));
+        }
+        until
+    }
 }
 
-/// Marks the leases of all other clients as their last ones. Returns when the last of them ends.
-fn end_others(directory: &mut LeasedDirectory, now: Instant, client: u64) -> Option<Instant> {
+/// Marks the leases of all other clients as their last ones.
+fn end_others(directory: &mut LeasedDirectory, now: Instant, client: u64) {
     directory
         .leases
         .retain(|lease| lease.client == client || lease.until > now);
     let others = directory.leases.iter_mut();
     let others = others.filter(|lease| lease.client != client);
-    let (mut until, mut is_first) = (None, false);
+    let mut is_first = false;
     for lease in others {
         is_first |= !lease.last;
         lease.last = true;
-        until = until.max(Some(lease.until));
     }
     if is_first {
         let times = directory.waited.map_or(0, |(_, times)| times);
         directory.waited = Some((now, times.saturating_add(1)));
     }
-    until
 }
 
 #[cfg(test)]
@@ -284,7 +338,9 @@ mod tests {
         }
 
         fn begin(&mut self, client: u64) -> (Turn, Option<Instant>) {
-            self.leases.begin(self.now, client, ONE)
+            let turn = self.leases.begin(self.now, client, ONE);
+            let until = self.leases.recall(self.now, &turn, |_| false);
+            (turn, until)
         }
 
         fn grant(&mut self, client: u64, dir: InodeId) -> Option<u64> {
@@ -334,7 +390,8 @@ mod tests {
     fn a_repair_waits_for_all_leases_and_prevents_new_ones() {
         let mut table = Table::new();
         assert!(table.grant(1, DIR).is_some());
-        let (pending, until) = table.leases.begin(table.now, 2, Touched::Any);
+        let pending = table.leases.begin(table.now, 2, Touched::Any);
+        let until = table.leases.recall(table.now, &pending, |_| false);
         assert!(until.is_some());
         let other = InodeId::new(eggs_proto::InodeKind::Directory, eggs_proto::ShardId(0), 9);
         assert_eq!(table.grant(1, other), None);

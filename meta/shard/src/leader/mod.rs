@@ -18,7 +18,9 @@
 //! A request for a lease never waits: see [`ShardLeader::grant`]. Quotas and the rights of
 //! restricted clients depend on other shards: see `QuotaCheck` and `AccessCheck` in `eggs-cluster`.
 //!
-//! **Invariant:** a request waits for recalls for at most [`RECALL_MS`], and then for leases.
+//! **Invariant:** a request waits for drafts for at most [`RECALL_MS`], and then for leases for at
+//! most [`LONG_LEASE_MS`].
+//! **Invariant:** a long lease ends before the time in the record of its directory.
 //! **Invariant:** no client gets a lease of a directory in which another client has a draft or
 //! a loan.
 //! **Invariant:** a lease covers a file only while its dentry caches its attributes. A change of
@@ -38,13 +40,16 @@ use std::time::{Duration, Instant};
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::shard::{LeaseRequest, RecallId, RecallRequest, ShardReply, Touched};
-use eggs_proto::{InodeId, RECALL_MS, Refusal, ShardId};
+use eggs_proto::shard::{
+    AllowLongLeases, LeaseRequest, RecallId, RecallRequest, ShardReply, Touched,
+};
+use eggs_proto::{FileTime, InodeId, LONG_LEASE_MS, RECALL_MS, Refusal, ShardId, Time};
 
 pub use admission::{Admission, admit};
 pub use grant::LEASE_MAX;
+use grant::{LONG_LEASE, LONG_LEASE_TOLD};
 pub use leases::{Fate, Leases, Reign, Turn};
-use pending::{DraftNews, PendingChange, RequestKind};
+use pending::{BegunChange, DraftNews, PendingChange, RequestKind};
 pub use pending::{PendingRequest, QuerySender, ShardView};
 use recalls::{RecallTable, WaitReason};
 
@@ -54,6 +59,8 @@ use crate::state::StateReader;
 use crate::{DraftSubject, draft_owners};
 
 const RECALL: Duration = Duration::from_millis(RECALL_MS);
+/// A directory gets long leases if it has not changed for this time.
+const UNCHANGED_MS: u64 = 10_000;
 
 /// The leases and recalls of one shard.
 #[derive(Debug)]
@@ -117,14 +124,19 @@ impl ShardLeader {
         Ok(match &mut request.kind {
             RequestKind::Query => LeaderStep::Serve,
             RequestKind::Change(change) => {
-                if change.turn.is_none() {
-                    self.begin(now, store, change)?;
-                }
-                match change.turn.as_ref().and_then(|(_, until)| *until) {
-                    Some(until) if now < until && !planted(Bug::LeaseNotAwaited) => {
-                        LeaderStep::Wait(ticket, until)
+                let begun = match change.begun.take() {
+                    Some(begun) => begun,
+                    None => self.begin(now, store, change)?,
+                };
+                let (until, awaited) = self.recall_leases(now, change.begun.insert(begun));
+                let until = until.filter(|until| now < *until && !planted(Bug::LeaseNotAwaited));
+                match (until, awaited.map(WaitReason::Answer)) {
+                    (Some(until), Some(reason)) => {
+                        request.parked = Some(reason);
+                        LeaderStep::Wait(ticket, self.recalls.park(now, (ticket, reason), until))
                     }
-                    Some(_) | None => LeaderStep::Serve,
+                    (Some(until), None) => LeaderStep::Wait(ticket, until),
+                    (None, _) => LeaderStep::Serve,
                 }
             }
             RequestKind::Poll(RecallRequest { owner, .. }, patience) => {
@@ -149,8 +161,8 @@ impl ShardLeader {
         let RequestKind::Change(change) = request.kind else {
             return;
         };
-        if let Some((turn, _)) = change.turn {
-            self.leases.end(now, turn, fate);
+        if let Some(begun) = change.begun {
+            self.leases.end(now, begun.turn, fate);
             if let Some(Entry::Occupied(mut count)) = change.file.map(|id| self.changing.entry(id))
             {
                 *count.get_mut() -= 1;
@@ -192,25 +204,77 @@ impl ShardLeader {
         let Some(id) = (self.leases).grant(now, reign, (wanted.client, wanted.dir), fresh) else {
             return Ok(Ok(ShardReply::Leased(None)));
         };
-        let left = reign.until - now;
+        let left = match wanted.recall_owner {
+            Some(owner)
+                if allows_long_lease(read, wanted.dir, steady)?
+                    && (self.leases).lengthen(now, (wanted.client, wanted.dir), owner) =>
+            {
+                LONG_LEASE_TOLD
+            }
+            Some(_) | None => reign.until - now,
+        };
         let is_changing = |file| self.changing.contains_key(&file);
         split(grant::describe(read, wanted, (id, left), is_changing))
     }
 
-    /// Begins a change, and finds the leases that it has to wait for.
+    /// Returns the record that the caller should propose, without waiting for it. Call this after
+    /// a client that accepts long leases has got an ordinary one. `date` is the current date.
+    pub fn wanted_record(
+        &mut self,
+        ShardView { store, steady, .. }: ShardView<'_>,
+        date: Time,
+        dir: InodeId,
+    ) -> Result<Option<AllowLongLeases>, Fault> {
+        let read = StateReader::new(self.shard, store);
+        let Some(InodeRecord::Directory(record)) = read.inode(dir)? else {
+            return Ok(None);
+        };
+        let is_old =
+            record.attributes.ctime <= FileTime::from(Time(date.0.saturating_sub(UNCHANGED_MS)));
+        let is_wanted = is_old && !allows_long_lease(read, dir, steady)?;
+        Ok((is_wanted && self.leases.count_request(dir)).then_some(AllowLongLeases { dir }))
+    }
+
+    /// Begins a change. From now on, other clients get no lease that it would have to wait for.
     fn begin(
         &mut self,
         now: Instant,
         store: &dyn StoreRead,
-        change: &mut PendingChange,
-    ) -> Result<(), Fault> {
+        change: &PendingChange,
+    ) -> Result<BegunChange, Fault> {
         let read = StateReader::new(self.shard, store);
         let touched = with_directory_of(read, change.touched, change.file)?;
-        change.turn = Some(self.leases.begin(now, change.client, touched));
+        let until = change.leads_since + LONG_LEASE;
+        let may_inherit = match touched {
+            Touched::None => false,
+            Touched::One(_) | Touched::Any if until <= now => false,
+            Touched::One(dir) => change.steady < long_leases_until(read, dir)?,
+            Touched::Any => true,
+        };
         if let Some(file) = change.file {
             *self.changing.entry(file).or_default() += 1;
         }
-        Ok(())
+        Ok(BegunChange {
+            turn: self.leases.begin(now, change.client, touched),
+            ticket: RequestTicket(self.number()),
+            inherited_until: (may_inherit && !planted(Bug::LongLeaseForgotten)).then_some(until),
+        })
+    }
+
+    /// Returns until when a change waits for leases, and an owner whose answer may end that sooner.
+    fn recall_leases(
+        &mut self,
+        now: Instant,
+        change: &BegunChange,
+    ) -> (Option<Instant>, Option<u64>) {
+        let mut awaited = None;
+        let until = self.leases.recall(now, &change.turn, |owner| {
+            self.recalls.recall(now, owner, change.ticket);
+            let has_answered = self.recalls.has_answered(owner, change.ticket);
+            awaited = awaited.or(Some(owner).filter(|_| !has_answered));
+            has_answered
+        });
+        (until.max(change.inherited_until), awaited)
     }
 
     fn arrive(&mut self, now: Instant, request: &mut PendingRequest) -> (RequestTicket, Instant) {
@@ -252,6 +316,19 @@ impl ShardLeader {
         self.last += 1;
         self.last
     }
+}
+
+/// The steady time by which all long leases of a directory have ended.
+fn long_leases_until(read: StateReader<'_>, dir: InodeId) -> Result<Time, Fault> {
+    Ok(match read.inode(dir)? {
+        Some(InodeRecord::Directory(record)) => record.long_leases_until,
+        Some(InodeRecord::File(_)) | None => Time(0),
+    })
+}
+
+/// Returns true if the record of a directory covers a long lease from now, with time to spare.
+fn allows_long_lease(read: StateReader<'_>, dir: InodeId, steady: Time) -> Result<bool, Fault> {
+    Ok(steady.plus_ms(2 * LONG_LEASE_MS) < long_leases_until(read, dir)?)
 }
 
 /// Adds the directory whose leases may cover a file.

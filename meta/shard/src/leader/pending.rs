@@ -8,8 +8,9 @@ use eggs_proto::shard::{
     CommitContent, LoanStage, PublishTarget, RecallRequest, ShardChange as C, ShardQuery as Q,
     ShardReply, Touched,
 };
-use eggs_proto::{InodeId, Name, RECALL_POLL_MS, ShardId, Time};
+use eggs_proto::{InodeId, Name, ShardId, Time};
 
+use super::grant::LONG_LEASE;
 use super::recalls::WaitReason;
 use super::{RequestTicket, Turn};
 use crate::loans::excluded_by;
@@ -62,8 +63,22 @@ pub(super) struct PendingChange {
     /// The file whose attributes it may alter.
     pub file: Option<InodeId>,
     pub news: Option<DraftNews>,
-    /// Set after the recalls, together with the end of the leases that it waits for.
-    pub turn: Option<(Turn, Option<Instant>)>,
+    /// The steady time of its arrival.
+    pub steady: Time,
+    /// Since when this replica leads.
+    pub leads_since: Instant,
+    /// Set after the recalls of drafts.
+    pub begun: Option<BegunChange>,
+}
+
+/// A change that only waits for leases.
+#[derive(Debug)]
+pub(super) struct BegunChange {
+    pub turn: Turn,
+    /// A number after those of all leases that it waits for.
+    pub ticket: RequestTicket,
+    /// The end of the long leases that earlier leaders may have granted.
+    pub inherited_until: Option<Instant>,
 }
 
 /// What a change does to the drafts of an owner.
@@ -118,7 +133,14 @@ impl PendingRequest {
     }
 
     /// A change for `client`: the one in its request id, or the one that `ChangeFor` names.
-    pub fn change(view: ShardView<'_>, client: u64, change: &C) -> Result<Self, Fault> {
+    ///
+    /// `leads_since` must not be earlier than the election of this leader.
+    pub fn change(
+        view: ShardView<'_>,
+        leads_since: Instant,
+        client: u64,
+        change: &C,
+    ) -> Result<Self, Fault> {
         let ShardView { shard, store, .. } = view;
         let mut dir = excluded_by(change);
         let mut touched = Touched::by(change);
@@ -151,14 +173,16 @@ impl PendingRequest {
             touched,
             file: Touched::file(change),
             news,
-            turn: None,
+            steady: view.steady,
+            leads_since,
+            begun: None,
         };
         Ok(Self::new(RequestKind::Change(pending), met))
     }
 
     /// An `AwaitRecall` whose sender waits for `timeout`. The poll ends well before that.
     pub fn poll(request: RecallRequest, timeout: Duration) -> Self {
-        let patience = Duration::from_millis(RECALL_POLL_MS).min(timeout / 4 * 3);
+        let patience = LONG_LEASE.min(timeout / 2);
         Self::new(RequestKind::Poll(request, patience), MetDrafts::default())
     }
 
@@ -340,6 +364,7 @@ fn subjects_of(change: &C) -> [Option<DraftSubject>; 2] {
         | C::ReportTrees(_)
         | C::SettleTrees(_)
         | C::WatchFiles(_)
+        | C::AllowLongLeases(_)
         | C::SettleAbandoned(_)
         | C::AdvanceTime(_)
         | C::BeginHeal(_)

@@ -1,4 +1,5 @@
-//! Which owners of drafts the leader has recalled, and which requests wait for them (ADR 67).
+//! Which owners of drafts, loans and long leases the leader has recalled, and which requests wait
+//! for them (ADR 67).
 //!
 //! A recall gets its number when the leader sends it. Requests take their tickets from the same
 //! sequence. So an answer counts for exactly the requests with a lower number: they arrived before
@@ -90,6 +91,12 @@ impl RecallTable {
             known.owes_since = None;
         }
         self.wake(WaitReason::Answer(owner));
+    }
+
+    /// Returns true if the owner has answered a recall that it got after this ticket was taken.
+    pub fn has_answered(&self, owner: u64, ticket: RequestTicket) -> bool {
+        let known = self.owners.get(&owner);
+        known.is_some_and(|known| known.answered > ticket.0)
     }
 
     /// Returns true if a request has met a draft of the owner since its last answered recall.

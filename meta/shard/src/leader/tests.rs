@@ -23,6 +23,9 @@ struct DraftBench {
     leader: ShardLeader,
     draft: NewContent,
     now: Instant,
+    leads_since: Instant,
+    /// Whether requests accept long leases, as which owner.
+    recall_owner: Option<u64>,
 }
 
 fn view(bench: &Bench) -> ShardView<'_> {
@@ -43,6 +46,8 @@ impl DraftBench {
             leader: ShardLeader::new(ROOT.shard(), 1000),
             draft,
             now: Instant::now(),
+            leads_since: Instant::now(),
+            recall_owner: None,
         }
     }
 
@@ -59,7 +64,7 @@ impl DraftBench {
     }
 
     fn change(&mut self, client: u64, change: &ShardChange) -> (PendingRequest, LeaderStep) {
-        let pending = PendingRequest::change(view(&self.bench), client, change);
+        let pending = PendingRequest::change(view(&self.bench), self.leads_since, client, change);
         let mut pending = pending.unwrap();
         let step = self.step(&mut pending);
         (pending, step)
@@ -106,6 +111,7 @@ impl DraftBench {
             known: 0,
             names_max: 10,
             detail: LeaseDetail::Extents,
+            recall_owner: self.recall_owner,
         };
         let reign = Reign { epoch, until };
         match (self.leader).grant(self.now, view(&self.bench), reign, &wanted) {
@@ -335,4 +341,93 @@ fn the_table_of_owners_has_a_limit_and_empties_itself() {
     assert_eq!(table.recall(now, u64::MAX, ticket), None);
     let later = now + Duration::from_millis(2 * DRAFT_MS);
     assert!(table.recall(later, u64::MAX, ticket).is_some());
+}
+
+impl DraftBench {
+    /// A directory with the file `f`, which the owner has asked for until it got a long lease.
+    fn with_long_lease() -> Self {
+        let mut b = Self::new();
+        b.change_as_owner(b.end());
+        b.recall_owner = Some(OWNER);
+        assert_eq!([(); 3].map(|()| b.lease_and_record()), [(false, false); 3]);
+        b.bench.wait_ms(UNCHANGED_MS + 1000);
+        b.now += LONG_LEASE;
+        let steps = [(); 4].map(|()| b.lease_and_record());
+        assert_eq!(
+            steps,
+            [(false, false), (false, false), (false, true), (true, false)]
+        );
+        b
+    }
+
+    /// Returns whether the owner gets a long lease, and whether the leader then makes a record.
+    fn lease_and_record(&mut self) -> (bool, bool) {
+        let is_long = u128::from(self.lease(OWNER).unwrap().ms) > LEASE_MAX.as_millis();
+        let record = (self.leader).wanted_record(view(&self.bench), self.bench.now, ROOT);
+        let made = record.unwrap().map(|it| self.bench.serve(it).unwrap());
+        (is_long, made.is_some())
+    }
+
+    fn unlink(&mut self, client: u64) -> (PendingRequest, LeaderStep) {
+        self.change(client, &unlink_f())
+    }
+
+    fn elect(&mut self) {
+        (self.leader, self.leads_since) = (ShardLeader::new(ROOT.shard(), 5000), self.now);
+    }
+}
+
+fn unlink_f() -> ShardChange {
+    let (dir, name, expected) = (ROOT, name("f"), None);
+    UnlinkFile {
+        dir,
+        name,
+        expected,
+    }
+    .into()
+}
+
+#[test]
+fn a_change_recalls_a_long_lease_and_then_waits_only_for_the_kernel() {
+    let mut b = DraftBench::with_long_lease();
+    let (mut change, waits) = b.unlink(OTHER);
+    assert!(matches!(waits, Wait(_, until) if until == b.now + LONG_LEASE));
+    let recall = b.recalled(None);
+    assert!(matches!(b.step(&mut change), Wait(_, until) if until == b.now + LONG_LEASE));
+    assert!(matches!(b.poll(recall).1, Wait(..)));
+    assert!(b.is_woken(waits));
+    assert!(matches!(b.step(&mut change), Wait(_, until) if until == b.now + LEASE_MAX));
+    b.now += LEASE_MAX;
+    assert_eq!(b.step(&mut change), Serve);
+}
+
+#[test]
+fn a_silent_holder_delays_a_change_until_its_long_lease_ends() {
+    let mut b = DraftBench::with_long_lease();
+    let (mut change, _) = b.unlink(OTHER);
+    b.now += LONG_LEASE - MS;
+    assert!(matches!(b.step(&mut change), Wait(..)));
+    b.now += MS;
+    assert_eq!(b.step(&mut change), Serve);
+}
+
+#[test]
+fn a_new_leader_waits_only_where_long_leases_may_exist() {
+    let mut b = DraftBench::with_long_lease();
+    b.change_as_owner(unlink_f());
+    assert!(!b.lease_and_record().0, "the directory has changed");
+    b.elect();
+    let (_, waits) = b.unlink(OTHER);
+    assert!(matches!(waits, Wait(_, until) if until == b.now + LONG_LEASE));
+    b.bench.wait_ms(LONG_LEASE_MS + 1000);
+    b.elect();
+    assert_eq!(b.unlink(OTHER).1, Serve);
+}
+
+#[test]
+fn a_client_gets_no_long_lease_during_its_own_change() {
+    let mut b = DraftBench::with_long_lease();
+    let (_change, step) = b.unlink(OWNER);
+    assert_eq!(step, Serve);
+    assert!(!b.lease_and_record().0);
 }

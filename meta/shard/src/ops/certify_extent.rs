@@ -52,7 +52,16 @@ pub(crate) fn verify(
     let Some(record) = read.extent(file, offset)? else {
         return Ok(Vec::new()); // `apply` refuses
     };
-    let ExtentBody::Blocks { layout, blocks, .. } = record.extent.body else {
+    verify_blocks(context, record.extent.body, proofs)
+}
+
+/// Checks the proofs for all blocks of an extent with this body.
+pub(crate) fn verify_blocks(
+    context: &PrepareContext<'_>,
+    body: ExtentBody,
+    proofs: &[Option<MacTag>],
+) -> OpResult<Vec<CheckedProof>> {
+    let ExtentBody::Blocks { layout, blocks, .. } = body else {
         return Ok(Vec::new());
     };
     if proofs.len() != blocks.len() {

@@ -7,6 +7,7 @@ use eggs_proto::{
 
 use super::add_inline::check_size;
 use super::certify_extent::{certify, verify};
+use super::granted_extent;
 use crate::CheckedProof;
 use crate::operation::Growth;
 use crate::prepare::PrepareContext;
@@ -21,7 +22,7 @@ pub(super) type LastProofs = Option<Vec<Vec<CheckedProof>>>;
 pub(super) const fn growth(last: &LastContent) -> Growth {
     match last {
         LastContent::Inline(_) => Growth::Grows,
-        LastContent::Proofs(_) => Growth::Finishes,
+        LastContent::Proofs(_) | LastContent::Granted(_) => Growth::Finishes,
     }
 }
 
@@ -34,6 +35,9 @@ pub(super) fn verify_last(
 ) -> OpResult<LastProofs> {
     let extents = match last {
         LastContent::Inline(_) => return Ok(None),
+        LastContent::Granted(granted) => {
+            return Ok(Some(vec![granted_extent::verify(read, context, granted)?]));
+        }
         LastContent::Proofs(extents) => extents,
     };
     if extents.len() > CERTIFY_EXTENTS_MAX {
@@ -75,7 +79,7 @@ pub(super) fn take(
     })
 }
 
-/// Adds the last content: an inline extent, or proofs.
+/// Adds the last content: an inline extent, a granted one, or proofs.
 fn add(
     state: &mut ShardState<'_>,
     file: &mut OpenTransient,
@@ -95,7 +99,16 @@ fn add(
             }
             Ok(file.extents())
         }
-        LastContent::Inline(_) if file.size > 0 => Err(ExtentProblem::NotAtEnd.into()),
+        LastContent::Inline(_) | LastContent::Granted(_) if file.size > 0 => {
+            Err(ExtentProblem::NotAtEnd.into())
+        }
+        LastContent::Granted(granted) => {
+            let [proofs] = proved else {
+                return Err(InvalidArgument::Encoding.into());
+            };
+            granted_extent::take(state, file, &granted, proofs)?;
+            Ok(file.extents())
+        }
         LastContent::Inline(bytes) if bytes.len() <= WHOLE_BYTES_MAX => {
             Ok(FileContent::Whole(bytes))
         }

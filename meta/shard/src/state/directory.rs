@@ -120,6 +120,9 @@ impl OpenDirectory {
         let now = FileTime::from(state.now);
         self.record.attributes.mtime = now;
         self.record.attributes.ctime = now;
+        // The client that makes this change may keep its own lease, but gets no further long one.
+        let leases_end = state.steady.plus_ms(eggs_proto::LONG_LEASE_MS);
+        self.record.long_leases_until = self.record.long_leases_until.min(leases_end);
         self.close_untouched(state)
     }
 

@@ -3,7 +3,7 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, EndDraft, ExtentProofs,
-    KeepOld, LastContent, NewContent, SaveDraft, ShardQuery, ShardReply,
+    GrantedExtent, KeepOld, LastContent, NewContent, NewExtent, SaveDraft, ShardQuery, ShardReply,
 };
 use eggs_proto::{Cookie, ExtentBody, ExtentLayout, InodeId, Refusal, Scheme};
 
@@ -65,6 +65,29 @@ impl Bench {
             proofs: proofs(&placed, 6),
         }]);
         NewContent { file, cookie, last }
+    }
+
+    /// The extent of [`extent_request`], written into the blocks of a new grant.
+    pub(crate) fn granted_extent(&mut self) -> GrantedExtent {
+        let (grant, cookie) = self.create_transient();
+        let mut request = extent_request((grant, cookie), 0);
+        let (class, scheme) = (request.extent.class, request.extent.layout.scheme);
+        let open = NewExtent::grant(class, scheme, Vec::new());
+        let real = std::mem::replace(&mut request.extent, open);
+        let Ok(ShardReply::Placed(mut placed)) = self.change(request) else {
+            panic!("there is space");
+        };
+        for (block, checksum) in placed.iter_mut().zip(&real.checksums) {
+            (block.facts.size, block.facts.checksum) = (real.layout.block_bytes(), *checksum);
+        }
+        GrantedExtent {
+            grant,
+            cookie,
+            size: real.size,
+            layout: real.layout,
+            checksums: real.checksums,
+            proofs: proofs(&placed, 6),
+        }
     }
 
     /// A transient file with one extent in three copies. It is certified with so many of them,

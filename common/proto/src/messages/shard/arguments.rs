@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     BlockId, BlockServiceId, Checksum, ContentStamp, Cookie, ExtentLayout, FileTime, InodeId,
-    MacTag, Name, NameHash, NewAttributes, StorageClass, Time,
+    MacTag, Name, NameHash, NewAttributes, Scheme, StorageClass, Time,
 };
 
 /// What to do if a name is taken.
@@ -166,6 +166,42 @@ pub enum LastContent {
     /// Proofs of the last extents, at most `CERTIFY_EXTENTS_MAX`; fine if the extents are certified
     /// by these proofs.
     Proofs(Vec<ExtentProofs>),
+    /// All bytes of a file to which nothing was added yet, in blocks that were granted ahead.
+    Granted(GrantedExtent),
+}
+
+/// An extent that a client has written into granted blocks (ADR 86).
+///
+/// A grant is a transient file whose only extent is [`NewExtent::grant`]. The request moves that
+/// extent into its own file, and removes the grant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantedExtent {
+    /// The grant, on the same shard.
+    pub grant: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// Bytes of the file in the extent.
+    pub size: u64,
+    /// Its shape. The scheme is that of the grant, and a block has at most
+    /// [`GRANTED_BLOCK_BYTES_MAX`](crate::GRANTED_BLOCK_BYTES_MAX).
+    pub layout: ExtentLayout,
+    /// One for each of the `D+P` blocks.
+    pub checksums: Vec<Checksum>,
+    /// One for each block; `None` where no service could be found.
+    pub proofs: Vec<Option<MacTag>>,
+}
+
+impl NewExtent {
+    /// An extent whose content is not known yet. The certificates of its blocks permit any content.
+    pub fn grant(class: StorageClass, scheme: Scheme, exclude: Vec<BlockServiceId>) -> Self {
+        Self {
+            size: 1,
+            class,
+            layout: ExtentLayout::for_size(1, scheme, 1),
+            checksums: vec![Checksum::OF_GRANT; scheme.blocks()],
+            exclude,
+        }
+    }
 }
 
 /// What a transient file becomes.

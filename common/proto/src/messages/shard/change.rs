@@ -10,6 +10,7 @@ use super::commit::{CommitContent, CommittedFile};
 use super::convert::ConvertExtent;
 use super::damage::MarkBlocks;
 use super::draft::{EndDraft, RenewDraft, SaveDraft};
+use super::lease::AllowLongLeases;
 use super::loan::{AppliedBatch, LoanBatch};
 use super::lock::{LockRange, SetLocks};
 use super::relink::{DiscardUnnamed, RelinkExtent};
@@ -109,6 +110,7 @@ macro_rules! shard_changes {
             MarkDeleted(MarkDeleted) -> NewDentry,
             DiscardVersion(DiscardVersion) -> (),
             Loan(LoanBatch) -> AppliedBatch,
+            AllowLongLeases(AllowLongLeases) -> (),
         }
     };
 }

@@ -85,11 +85,11 @@ pub struct EndDraft {
     pub new_name: Option<EntryName>,
 }
 
-/// Answers a recall and waits for the next one, for at most
-/// [`RECALL_POLL_MS`](crate::RECALL_POLL_MS). So servers never have to call clients.
+/// Answers a recall and waits for the next one. So servers never have to call clients. The leader
+/// replies after half of the time-out, or after [`LONG_LEASE_MS`](crate::LONG_LEASE_MS).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecallRequest {
-    /// The owner of drafts on this shard.
+    /// The owner of drafts, loans or long leases on this shard.
     pub owner: u64,
     /// The recall in the last reply. The owner has ended all drafts whose files were closed before
     /// it got that reply.

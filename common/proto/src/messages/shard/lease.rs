@@ -18,6 +18,17 @@ pub struct LeaseRequest {
     pub names_max: u32,
     /// What the client wants to know about files.
     pub detail: LeaseDetail,
+    /// The client accepts a long lease, and then awaits recalls as this owner. It answers a recall
+    /// once it has stopped using all its leases of this shard. Restricted clients get none.
+    pub recall_owner: Option<u64>,
+}
+
+/// Records that a directory may have long leases for the next minutes, so that the next leader
+/// waits for them. A change of its names ends this time early. The leader proposes this itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AllowLongLeases {
+    /// The directory, on this shard.
+    pub dir: InodeId,
 }
 
 /// What a lease tells about the files of its directory.
@@ -36,7 +47,8 @@ pub struct Lease {
     /// Id of the lease, never 0. It stays the same while no other client could change the
     /// directory.
     pub id: u64,
-    /// Duration in milliseconds, from the moment of the request.
+    /// Duration in milliseconds, from the moment of the request. The lease is a long one if this
+    /// exceeds [`LEASE_MS`](crate::LEASE_MS).
     pub ms: u32,
     /// Attributes of the directory.
     pub attributes: Attributes,

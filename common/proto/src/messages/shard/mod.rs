@@ -22,15 +22,18 @@ use serde::{Deserialize, Serialize};
 use crate::{RequestId, ShardId};
 
 pub use arguments::{
-    AddExtent, DirectoryOutcome, ErasedBlock, ExtentProofs, HealTarget, LastContent, LockPurpose,
-    NewExtent, Publish, PublishTarget, ReleaseAction, Replace, ShareExtents, SnapshotKey,
+    AddExtent, DirectoryOutcome, ErasedBlock, ExtentProofs, GrantedExtent, HealTarget, LastContent,
+    LockPurpose, NewExtent, Publish, PublishTarget, ReleaseAction, Replace, ShareExtents,
+    SnapshotKey,
 };
 pub use change::*;
 pub use commit::{CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent};
 pub use convert::ConvertExtent;
 pub use damage::{FileOwners, FileStage, MarkBlocks};
 pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
-pub use lease::{Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames};
+pub use lease::{
+    AllowLongLeases, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames,
+};
 pub use loan::{AppliedBatch, FinishedFile, LentChange, LoanBatch, LoanStage};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
 pub use place::{FilePlace, HeldInode, InodeHolder};

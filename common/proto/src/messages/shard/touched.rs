@@ -110,6 +110,7 @@ impl Touched {
             | C::ReportTrees { .. }
             | C::SettleTrees { .. }
             | C::WatchFiles(_)
+            | C::AllowLongLeases(_)
             | C::SettleAbandoned(_)
             | C::AdvanceTime(_)
             | C::BeginHeal { .. }
@@ -182,6 +183,7 @@ impl Touched {
             | C::SetLocks(_)
             | C::EndDraft(_)
             | C::WatchFiles(_)
+            | C::AllowLongLeases(_)
             | C::SettleAbandoned(_)
             | C::MarkBlocks(_)
             | C::DiscardUnnamed(_)

@@ -48,7 +48,7 @@ impl PeerSpace {
         self.known.lock().own = report;
     }
 
-    pub(super) fn heard(&self, peer: NodeId, level: SpaceLevel, at: Instant) {
+    pub(crate) fn heard(&self, peer: NodeId, level: SpaceLevel, at: Instant) {
         self.known
             .lock()
             .peers

@@ -1,44 +1,35 @@
-//! Monitors the own disk and the peers' space levels, and transfers leadership away from a full
-//! disk.
+//! Monitors the own disk, and transfers leadership away from it when it is full. Peers tell their
+//! space levels in the answers to probes.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use eggs_proto::NodeId;
 use eggs_proto::registry::{SpaceLevel, SpaceReport};
 use tokio::time::Instant;
 
 use super::disk;
 use super::space_level::{DiskSpace, ReserveAction, SpaceThresholds};
-use crate::Transport;
-use crate::net::ask_space;
 use crate::node::NodeInner;
 use crate::node::maintenance;
 use crate::storage::blocking::spawn_blocking;
 
 /// Interval of the checks.
 const ROUND: Duration = Duration::from_millis(500);
-/// Peers are asked at every second check.
-const ASK_EVERY: u32 = 2;
-const ASK_TIMEOUT: Duration = Duration::from_millis(900);
 /// Minimum interval between compactions of the log store while space is low.
 const COMPACT_EVERY: Duration = Duration::from_secs(30);
 /// Leadership transfers per check.
 const TRANSFERS_PER_ROUND: usize = 32;
 
 /// Runs until the node is dropped.
-pub(crate) async fn run(node: Weak<NodeInner>, transport: Arc<dyn Transport>) {
+pub(crate) async fn run(node: Weak<NodeInner>) {
     let mut rounds = tokio::time::interval(ROUND);
     rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     let mut compacted: Option<Instant> = None;
-    for round in 0_u32.. {
+    loop {
         rounds.tick().await;
         let Some(node) = node.upgrade() else {
             return;
         };
-        if round.is_multiple_of(ASK_EVERY) {
-            ask_peers(&node, &transport);
-        }
         look(&node).await;
         let level = node.space.own().level;
         if level == SpaceLevel::Ample {
@@ -90,20 +81,6 @@ fn note(node: &NodeInner, disk: &DiskSpace, thresholds: &SpaceThresholds, decide
         tracing::warn!(%dir, available_bytes, ?level, "little space is left for metadata");
     } else if level < before {
         tracing::info!(%dir, available_bytes, ?level, "there is space for metadata again");
-    }
-}
-
-/// Asks all peers that share a group with this process. Does not wait for their answers.
-fn ask_peers(node: &Arc<NodeInner>, transport: &Arc<dyn Transport>) {
-    let peers: Vec<NodeId> = node.monitor.detector().watched().collect();
-    for peer in peers {
-        // The task must not hold the node, which may be dropped in the meantime.
-        let (space, transport) = (Arc::clone(&node.space), Arc::clone(transport));
-        tokio::spawn(async move {
-            if let Some(level) = ask_space(transport.as_ref(), peer, ASK_TIMEOUT).await {
-                space.heard(peer, level, Instant::now());
-            }
-        });
     }
 }
 

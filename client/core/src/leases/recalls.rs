@@ -1,0 +1,53 @@
+//! Answers the recalls of long leases.
+//!
+//! **Invariant:** the client answers a recall only after it has ended all its leases of that shard,
+//! including those whose replies are still on their way.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+use eggs_cluster::{ClusterClient, Deadline};
+use eggs_proto::shard::RecallRequest;
+use eggs_proto::{LONG_LEASE_MS, ShardId};
+
+use super::now;
+use crate::client::Inner;
+use crate::raw::shard::poll_recall;
+
+const LONG_LEASE: Duration = Duration::from_millis(LONG_LEASE_MS);
+/// The pause after a shard has not answered.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+impl Inner {
+    /// Awaits the recalls of a shard for as long as its leader counts a lease that has just come.
+    pub(super) fn await_lease_recalls(&self, shard: ShardId) {
+        let mut state = self.leases.0.lock();
+        if state.recallable.insert(shard, now() + LONG_LEASE).is_none() {
+            let (inner, cluster) = (self.weak_self.clone(), self.cluster.clone());
+            let owner = state.recall_owner;
+            (self.runtime).spawn(answer_recalls(inner, cluster, shard, owner));
+        }
+    }
+}
+
+async fn answer_recalls(inner: Weak<Inner>, cluster: ClusterClient, shard: ShardId, owner: u64) {
+    let mut answered = None;
+    loop {
+        let request = RecallRequest { owner, answered };
+        let deadline = Deadline::after(2 * LONG_LEASE);
+        let polled = poll_recall(&cluster, (shard, request), LONG_LEASE, deadline).await;
+        if let Err(error) = &polled {
+            tracing::debug!(%shard, %error, "cannot wait for recalls of leases");
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+        let Some(inner) = inner.upgrade() else { return };
+        let mut state = inner.leases.0.lock();
+        if let Ok(recall @ Some(_)) = polled {
+            state.cache.end_leases(shard);
+            answered = recall;
+        } else if state.recallable.get(&shard).is_none_or(|end| *end <= now()) {
+            state.recallable.remove(&shard);
+            return;
+        }
+    }
+}
