@@ -433,6 +433,16 @@ void wire_put_list_extent_proofs(struct eggs_writer *w, const struct wire_list_e
 		wire_put_extent_proofs(w, &v->items[i]);
 }
 
+void wire_put_granted_extent(struct eggs_writer *w, const struct wire_granted_extent *v)
+{
+	eggs_put_int(w, v->grant);
+	eggs_put_int(w, v->cookie);
+	eggs_put_int(w, v->size);
+	wire_put_extent_layout(w, &v->layout);
+	wire_put_list_u64(w, &v->checksums);
+	wire_put_list_option_bytes16(w, &v->proofs);
+}
+
 void wire_put_last_content(struct eggs_writer *w, const struct wire_last_content *v)
 {
 	eggs_put_int(w, v->kind);
@@ -442,6 +452,9 @@ void wire_put_last_content(struct eggs_writer *w, const struct wire_last_content
 		break;
 	case wire_last_content_is_proofs:
 		wire_put_list_extent_proofs(w, &v->proofs);
+		break;
+	case wire_last_content_is_granted:
+		wire_put_granted_extent(w, &v->granted);
 		break;
 	default:
 		w->bad = true;

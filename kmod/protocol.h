@@ -492,9 +492,20 @@ struct wire_list_extent_proofs {
 };
 void wire_put_list_extent_proofs(struct eggs_writer *w, const struct wire_list_extent_proofs *v);
 
+struct wire_granted_extent {
+	u64 grant;
+	u64 cookie;
+	u64 size;
+	struct wire_extent_layout layout;
+	struct wire_list_u64 checksums;
+	struct wire_list_option_bytes16 proofs;
+};
+void wire_put_granted_extent(struct eggs_writer *w, const struct wire_granted_extent *v);
+
 enum {
 	wire_last_content_is_inlined = 0,
 	wire_last_content_is_proofs = 1,
+	wire_last_content_is_granted = 2,
 };
 
 struct wire_last_content {
@@ -502,6 +513,7 @@ struct wire_last_content {
 	union {
 		struct eggs_bytes inlined;
 		struct wire_list_extent_proofs proofs;
+		struct wire_granted_extent granted;
 	};
 };
 void wire_put_last_content(struct eggs_writer *w, const struct wire_last_content *v);
@@ -913,6 +925,7 @@ enum {
 	wire_shard_change_is_mark_deleted = 62,
 	wire_shard_change_is_discard_version = 63,
 	wire_shard_change_is_loan = 64,
+	wire_shard_change_is_allow_long_leases = 65,
 };
 
 struct wire_shard_change {
@@ -1128,6 +1141,7 @@ enum {
 	wire_registry_reply_is_clock = 22,
 	wire_registry_reply_is_grant = 23,
 	wire_registry_reply_is_grants = 24,
+	wire_registry_reply_is_heard = 25,
 };
 
 struct wire_registry_reply {

@@ -213,7 +213,7 @@ fn parts_of_shard_messages() {
             Change 010607158184808080808004
             QueryAny 020c
             ChangeFor 03080607158184808080808004
-            Lease 04088184808080808004090a01
+            Lease 04088184808080808004090a01010b
             AwaitRecall 05080107
             QueryPlaced 06008184808080808004016e0c
             ChangePlaced 0701040607158184808080808004

@@ -84,7 +84,7 @@ fn inodes() {
     directory.status = DirectoryStatus::Removed(TransactionId(14));
     check(
         &InodeRecord::Directory(directory),
-        expect!["0201a40301020c050315808080808080800401040d00000000010c020e"],
+        expect!["0201a40301020c050315808080808080800401040d00000000010c020e00"],
     );
 }
 
