@@ -557,8 +557,8 @@ pub(crate) fn new_extent() -> NewExtent {
 /// The proof that a placed block was written.
 pub(crate) fn proof(block: &PlacedBlock) -> MacTag {
     let key = key_of(block.facts.service).expect("a known service");
-    let may_write = Statement::MayWrite(block.expiry);
-    assert!(key.verify(may_write, &block.facts, &block.certificate));
+    let permission = key.verify_write(block.expiry, &block.facts, &block.certificate);
+    assert!(permission.is_some());
     key.sign(Statement::Written, &block.facts)
 }
 

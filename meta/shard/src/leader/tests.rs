@@ -351,7 +351,7 @@ impl DraftBench {
         b.recall_owner = Some(OWNER);
         assert_eq!([(); 3].map(|()| b.lease_and_record()), [(false, false); 3]);
         b.bench.wait_ms(UNCHANGED_MS + 1000);
-        b.now += LONG_LEASE;
+        b.now = b.leads_since + LONG_LEASE;
         let steps = [(); 4].map(|()| b.lease_and_record());
         assert_eq!(
             steps,
