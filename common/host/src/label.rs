@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 /// The layout of stored values. Unlike a feature level, it has no upgrade. Labels of layout 1 do
 /// not have the field.
-const LAYOUT: u32 = 4;
+const LAYOUT: u32 = 5;
 
 const REGISTRY_PROGRAM: &str = "eggsshuckle";
 
@@ -485,13 +485,13 @@ mod tests {
         let labels = [
             (
                 "LABEL",
-                r#"{"format":1,"layout":4,"program":"eggsshuckle","node":"shuckle1000003","cluster":"eggsfs",
+                r#"{"format":1,"layout":5,"program":"eggsshuckle","node":"shuckle1000003","cluster":"eggsfs",
                 "past":{"some":{"founders":[5]}},"incarnation":18446744073709551615,"places":["shuckle3"]}"#,
                 vec![5],
             ),
             (
                 "label.json",
-                r#"{"format":1,"layout":4,"process":"shard1000003","standing":"settled",
+                r#"{"format":1,"layout":5,"process":"shard1000003","standing":"settled",
                 "incarnation":18446744073709551615,"places":["shard3"]}"#,
                 vec![],
             ),
@@ -512,7 +512,7 @@ mod tests {
             directory.keep(&identity).unwrap();
             let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
             assert_eq!(json(&fs::read_to_string(&path).unwrap()), json(text));
-            fs::write(&path, text.replace(r#""layout":4,"#, "")).unwrap();
+            fs::write(&path, text.replace(r#""layout":5,"#, "")).unwrap();
             let refused = directory.claim();
             assert!(matches!(refused, Err(LabelError::Layout { found: 1, .. })));
         }
