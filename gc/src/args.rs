@@ -44,9 +44,10 @@ pub struct Args {
     /// Milliseconds between questions to block services for damage that readers met
     #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
     pub report_interval_ms: u64,
-    /// MB of blocks per second to be read and verified; 0 for none
-    #[arg(long, default_value_t = 10)]
-    pub scrub_mb_per_s: u64,
+    /// MB of blocks per second to be read and verified; 0 for none [default: enough to verify
+    /// everything within --scrub-every-h, at least 10]
+    #[arg(long)]
+    pub scrub_mb_per_s: Option<u64>,
     /// Hours between the beginnings of two scrubs of everything
     #[arg(long, default_value_t = 168.0, value_parser = parse_hours)]
     pub scrub_every_h: f64,

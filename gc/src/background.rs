@@ -22,6 +22,8 @@ use crate::scrub::{ScrubPosition, ScrubStats, bytes_from, scrub_batch};
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// The scrub adapts its rate to the stored bytes this often.
+const RATE_SCRUB_EVERY: Duration = Duration::from_secs(3600);
 /// A block server is unreachable after so long without an answer. A dead one is stale before that.
 const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
 /// After this time, the plan of a round of balancing is too old.
@@ -163,7 +165,7 @@ pub(crate) async fn scrub_loop(
     metrics: &GcMetrics,
     wakeups: &Wakeups,
 ) {
-    if args.scrub_mb_per_s == 0 {
+    if args.scrub_mb_per_s == Some(0) {
         return;
     }
     let healer = RemoteHealCluster::new(client, args.node(), work);
@@ -171,7 +173,7 @@ pub(crate) async fn scrub_loop(
     let mut position: ScrubPosition = file.load();
     metrics.scrub_finished.set(position.finished);
     let every = Duration::from_secs_f64(args.scrub_every_h * 3600.0);
-    let mut began = Instant::now();
+    let (mut began, mut rated) = (Instant::now(), None::<Instant>);
     work.left.set(bytes_from(&healer, position).await);
     loop {
         let count = |stats: ScrubStats| {
@@ -180,6 +182,13 @@ pub(crate) async fn scrub_loop(
                 wakeups.census.notify_one();
             }
         };
+        if args.scrub_mb_per_s.is_none() && rated.is_none_or(|at| at.elapsed() >= RATE_SCRUB_EVERY)
+        {
+            rated = Some(Instant::now());
+            let all = bytes_from(&healer, ScrubPosition::default()).await;
+            work.default_rate
+                .set(Some(crate::scrub::rate_for(all, every)));
+        }
         let first = position.shard;
         if let Err(error) = scrub_batch(&healer, &mut position, work, &count).await {
             tracing::debug!(%error, "a part of the scrub failed; trying again");

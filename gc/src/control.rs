@@ -22,8 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The limit and the counters of one kind of work.
 pub(crate) struct WorkControl {
-    /// The limit from the command line, in bytes per second.
-    default_rate: Option<u64>,
+    /// The limit unless an operator sets one, in bytes per second.
+    pub(crate) default_rate: Cell<Option<u64>>,
     pub(crate) limit: TokenBucket,
     /// The work begins paused, so that a restart does not break the pause of an operator.
     paused: watch::Sender<bool>,
@@ -42,7 +42,9 @@ impl WorkControl {
     /// A limit of 0 is none.
     pub(crate) fn new(mb_per_second: u64) -> Self {
         Self {
-            default_rate: (mb_per_second > 0).then(|| mb_per_second.saturating_mul(1_000_000)),
+            default_rate: Cell::new(
+                (mb_per_second > 0).then(|| mb_per_second.saturating_mul(1_000_000)),
+            ),
             limit: TokenBucket::default(),
             paused: watch::Sender::new(true),
             gives_way: watch::Sender::new(false),
@@ -92,8 +94,11 @@ impl WorkControl {
     }
 
     fn obey(&self, status: Option<&WorkStatus>) {
-        self.limit
-            .set_rate(status.and_then(|status| status.limit).or(self.default_rate));
+        self.limit.set_rate(
+            status
+                .and_then(|status| status.limit)
+                .or(self.default_rate.get()),
+        );
         self.paused
             .send_replace(status.is_some_and(|status| status.paused_ms > 0));
     }
@@ -108,7 +113,7 @@ impl WorkControls {
             WorkControl::new(match kind {
                 WorkKind::Repair => args.heal_mb_per_s,
                 WorkKind::Balance => args.balance_mb_per_s,
-                WorkKind::Scrub => args.scrub_mb_per_s,
+                WorkKind::Scrub => args.scrub_mb_per_s.unwrap_or(crate::scrub::MB_PER_S_MIN),
                 WorkKind::Collect => 0,
                 WorkKind::Convert => crate::convert::CONVERT_MB_PER_S,
             })

@@ -29,12 +29,22 @@ const PAGE: u32 = 64;
 /// A batch is full with so many blocks and files. A restart repeats the current batch.
 const BATCH_ITEMS: usize = if cfg!(test) { 100 } else { 1 << 16 };
 /// A block counts once more for each so many bytes. A batch thus has at most 16 GiB: half an hour
-/// at the default limit.
+/// at the least rate.
 const ITEM_BYTES: u64 = 256 << 10;
 /// Disks that verify blocks at the same time.
 const DISKS_PARALLEL: usize = 8;
 /// Bytes that each file adds to those of its blocks, so that the rate also limits small files.
 const FILE_BYTES: u64 = 4096;
+
+/// The least rate that the scrub chooses by itself.
+pub(crate) const MB_PER_S_MIN: u64 = 10;
+
+/// The bytes per second that verify `bytes` in two thirds of the period. The rest is for growth,
+/// pauses and the bytes that each file adds. A period counts as at least an hour.
+pub(crate) fn rate_for(bytes: u64, period: std::time::Duration) -> u64 {
+    let seconds = period.as_secs().max(3600) / 3 * 2;
+    (bytes / seconds).max(MB_PER_S_MIN * 1_000_000)
+}
 
 /// Statistics of a part of the scrub.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

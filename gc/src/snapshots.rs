@@ -43,7 +43,7 @@ struct DirectoryResult {
     unfinished: bool,
 }
 
-/// Collects due snapshots in all directories of a shard. `now` is the shard's steady time.
+/// Collects due snapshots in the directories of a shard that have any. `now` is the shard's steady time.
 pub(crate) async fn collect_due(
     cluster: &impl Cluster,
     directories: &DirectoryCache,
@@ -55,7 +55,7 @@ pub(crate) async fn collect_due(
     let (mut has_snapshots, mut next_due) = (false, None);
     let mut after = None;
     loop {
-        let query = ShardQuery::VisitDirectories { after, limit: PAGE };
+        let query = ShardQuery::VisitSnapshotDirectories { after, limit: PAGE };
         let ShardReply::Inodes { inodes, more } = cluster.query(shard, query).await? else {
             return Err(unexpected_reply(shard));
         };

@@ -100,6 +100,7 @@ fn map() -> ClusterMap {
     ClusterMap {
         services: (1..=SERVICES).map(service).collect(),
         level: eggs_proto::LevelRange::SUPPORTED.newest,
+        fill_epoch: eggs_proto::Epoch(0),
         ..ClusterMap::default()
     }
 }

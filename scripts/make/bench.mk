@@ -33,6 +33,9 @@ bench-jobs: $(MEASURED) ## whole jobs on the mount, beside MooseFS if it is inst
 bench-repair: $(MEASURED) ## one of 16 disks, rebuilt by 1, 2 and 4 collectors
 	$(BENCH) repair
 
+bench-scale: $(MEASURED) ## registry, shards and collector with 10, 100 and 1,000 hosts; SCALE="--hosts 100" for less
+	$(BENCH) scale $(SCALE)
+
 bench-tenants: $(MEASURED) ## the latency of one identity while another floods the cluster
 	$(BENCH) tenants
 

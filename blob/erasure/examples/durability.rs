@@ -16,6 +16,8 @@ const TRIALS: u32 = 2_000_000;
 const FAILURES_PER_YEAR: f64 = 0.02;
 /// From `make sim-repair`: two hours if each block needs ten others.
 const YEARS_PER_READ: f64 = 0.2 / 8766.0;
+/// A file changes its disks every 64 MiB. The loss of any such run damages it.
+const RUNS_PER_FILE: f64 = 100e9 / (64 << 20) as f64;
 /// Data blocks, local groups with one parity block each, and global parity blocks.
 const CODES: [(u32, u32, u32); 7] = [
     (10, 0, 4),
@@ -81,9 +83,9 @@ impl CodeShape {
 
 fn main() {
     println!(
-        "| scheme | space | bytes read for each one made | survives four losses | losses per extent and year |"
+        "| scheme | space | bytes read for each one made | survives four losses | losses per extent and year | per file of 100 GB and year |"
     );
-    println!("|---|---|---|---|---|");
+    println!("|---|---|---|---|---|---|");
     let mut random = StdRng::seed_from_u64(1);
     for (data, groups, global) in CODES {
         let code = CodeShape {
@@ -98,6 +100,7 @@ fn main() {
             100 * fours.clone().filter(|lost| code.survives(*lost)).count() / fours.count().max(1);
         let lost: f64 = (0..TRIALS).map(|_| code.trial(&mut random)).sum();
         let losses = blocks * FAILURES_PER_YEAR * lost / f64::from(TRIALS);
+        let of_file = losses * RUNS_PER_FILE;
         let local = if groups > 0 {
             format!("+{groups}")
         } else {
@@ -105,7 +108,7 @@ fn main() {
         };
         let (space, reads) = (blocks / f64::from(data), f64::from(reads) / blocks);
         println!(
-            "| {data}{local}+{global} | {space:.2} | {reads:.2} | {survived} % | {losses:.0e} |"
+            "| {data}{local}+{global} | {space:.2} | {reads:.2} | {survived} % | {losses:.0e} | {of_file:.0e} |"
         );
     }
 }

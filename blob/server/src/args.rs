@@ -51,6 +51,12 @@ pub struct Args {
     /// Most small blocks of each disk that share files; each takes 30 bytes of memory
     #[arg(long, default_value_t = eggs_block_store::DiskOptions::PACKED_BLOCKS_MAX)]
     pub packed_blocks_max: usize,
+    /// Most connections of clients [default: one for each 256 KiB of memory, at least 16384]
+    #[arg(long, value_name = "N")]
+    pub connections_max: Option<std::num::NonZeroUsize>,
+    /// Threads that serve the network [default: one for each core, at most 8]
+    #[arg(long, value_name = "N")]
+    pub threads: Option<std::num::NonZeroUsize>,
     /// Address for metrics and health over HTTP
     #[arg(long)]
     pub http: Option<SocketAddr>,

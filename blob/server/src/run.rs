@@ -28,15 +28,22 @@ const LOOK: Duration = Duration::from_secs(1);
 /// Updates per removal of expired tombstones.
 const LOOKS_PER_SWEEP: u32 = 30;
 
+/// The default number of threads for the network is at most this.
+const THREADS_MAX: usize = 8;
+
 /// Runs the process until it is told to stop.
 pub fn main(args: Args) -> anyhow::Result<()> {
     memory::tune_allocator();
     eggs_obs::init("eggsblocks", args.log_format);
     eggs_trace::set_slow_threshold(Duration::from_millis(args.slow_ms));
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let threads = args.threads.map_or(cores.min(THREADS_MAX), usize::from);
+    let mut builder = match threads {
+        1 => tokio::runtime::Builder::new_current_thread(),
+        _ => tokio::runtime::Builder::new_multi_thread(),
+    };
+    let runtime = builder.worker_threads(threads).enable_all().build();
+    let runtime = runtime.context("start the runtime")?;
     runtime.block_on(run(args))
 }
 
@@ -58,7 +65,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
     let service = Arc::new(BlockService::new(disks.clone(), table.clone(), own));
     let limits = ServerLimits {
         payload_bytes_in_flight: own.request_bytes_max,
-        ..ServerLimits::default()
+        ..ServerLimits::with_connections(args.connections_max)
     };
     let meter = ActivityMeter::default();
     let server = Server::bind(args.listen, credentials.clone(), limits, service.clone())?

@@ -29,6 +29,7 @@ mod repair;
 mod replicas;
 mod report;
 mod round;
+mod scale;
 mod tenants;
 mod workloads;
 
@@ -91,6 +92,8 @@ enum BenchCommand {
     Tenants(tenants::TenantsPlan),
     /// How long collectors take to rebuild one of 16 disks.
     Repair(repair::RepairPlan),
+    /// What the servers spend on 10, 100 and 1,000 hosts.
+    Scale(scale::ScalePlan),
     /// One of the clients of `mount`.
     #[command(hide = true)]
     ClientProcess(mounted::ClientProcess),
@@ -146,6 +149,7 @@ fn main() -> Result<()> {
         }
         Some(BenchCommand::Failover(plan)) => failover::run(*plan, &runtime, &mut report)?,
         Some(BenchCommand::Repair(plan)) => repair::measure(plan, &runtime, &mut report)?,
+        Some(BenchCommand::Scale(plan)) => scale::measure(plan, &runtime, &mut report)?,
         Some(BenchCommand::Tenants(plan)) => {
             tenants::measure(plan, args.seconds, &runtime, &mut report)?
         }

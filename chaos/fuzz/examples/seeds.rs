@@ -353,6 +353,7 @@ fn queries() -> Vec<u8> {
         }),
         Q::VisitTransients { after: None, limit },
         Q::VisitDirectories { after, limit },
+        Q::VisitSnapshotDirectories { after, limit },
         Q::VisitFiles { after, limit },
         Q::VisitGarbage { after: None, limit },
         Q::Usage,

@@ -60,7 +60,10 @@ impl HealCluster for SimulatedHealer {
             return Ok(self.map());
         }
         let deadline_us = self.0.deadline(PATIENCE_S);
-        let request = RegistryRequest::Map { known: None };
+        let request = RegistryRequest::Map {
+            known: None,
+            known_fills: None,
+        };
         match self.0.registry(request, deadline_us).await {
             Ok(RegistryReply::Map(map)) => Ok(Arc::new(map)),
             Ok(_) => Err(error(Failure::TooLate)),

@@ -145,9 +145,9 @@ impl Client {
         self.inner.config.cache.as_ref()
     }
 
-    /// Fetches the newest cluster map from the registry and returns it.
+    /// Fetches the newest cluster map, with the fill levels of disks, and returns it.
     pub async fn refresh_map(&self) -> Result<Arc<ClusterMap>, ClientError> {
-        self.inner.cluster.refresh(self.timeout).await?;
+        self.inner.cluster.refresh_with_fills(self.timeout).await?;
         Ok(self.inner.cluster.map())
     }
 

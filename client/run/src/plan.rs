@@ -271,6 +271,7 @@ fn blocks(inputs: &PlanInputs<'_>, id: usize, address: SocketAddr) -> ProcessSpe
         format!("--registry={}", listed(&inputs.addresses.registry)),
         secret(inputs.layout, &name),
         format!("--disk-capacity={}", inputs.disk_capacity_bytes),
+        "--threads=1".into(), // all block servers share this machine
     ];
     let disks = (0..inputs.shape.hdd_per_domain).map(|n| ("hdd", n));
     for (class, n) in disks.chain((0..inputs.shape.flash_per_domain).map(|n| ("flash", n))) {

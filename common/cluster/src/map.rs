@@ -4,6 +4,9 @@
 //! error, and when it meets an unknown service. Requests do not wait for that, because most of an
 //! old map is still correct. Servers keep it at most a second old with
 //! [`ClusterClient::keep_fresh`].
+//!
+//! A refresh brings only what has changed (ADR 88). Fill levels reach only shards and collectors,
+//! and clients that ask for them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +14,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use eggs_proto::{BlockServiceId, ClusterMap, Epoch, MostFree, ServiceKey};
+use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::{BlockServiceId, ClusterMap, Epoch, GroupId, MostFree, ProcessRole, ServiceKey};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -51,6 +55,14 @@ impl ClusterSnapshot {
 pub(crate) enum KeyFetching {
     Enabled,
     Disabled,
+}
+
+/// Whether a refresh brings the fill levels of disks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum FillInterest {
+    All,
+    /// Only of disks that become full, nearly full or roomy.
+    None,
 }
 
 pub(crate) struct MapCache {
@@ -102,7 +114,7 @@ impl MapCache {
         self.fetching.store(false, Ordering::Release);
     }
 
-    /// Replaces the map, unless the cached one is newer.
+    /// Replaces the map, unless the cached one has a newer epoch.
     fn put(&self, map: ClusterMap) {
         let most_free = MostFree::of(&map);
         let map = Arc::new(map);
@@ -166,14 +178,29 @@ impl ClusterClient {
         });
     }
 
-    /// Fetches the cluster map from the registry if its epoch has grown.
+    /// Fetches what has changed in the cluster map.
     ///
-    /// Reports of processes do not let the epoch grow. So `time` and each `last_seen` of the cached
-    /// map may be hours old. [`ClusterClient::reload`] fetches them.
+    /// Heartbeats are no changes. So the silence of processes in the cached map may be hours old.
+    /// [`ClusterClient::reload`] fetches it.
     pub async fn refresh(&self, timeout: Duration) -> Result<(), GroupError> {
-        let epoch = self.map().epoch;
-        let known = (epoch != Epoch::default()).then_some(epoch);
-        self.fetch_newer(known, timeout).await
+        self.fetch_newer(self.map(), self.fill_interest(), timeout)
+            .await
+    }
+
+    /// Like [`ClusterClient::refresh`], and brings each fill level to within two percent.
+    pub async fn refresh_with_fills(&self, timeout: Duration) -> Result<(), GroupError> {
+        self.fetch_newer(self.map(), FillInterest::All, timeout)
+            .await
+    }
+
+    /// Shards and collectors choose disks by their free space.
+    pub(crate) fn fill_interest(&self) -> FillInterest {
+        let role = self.rpc().credentials().holder().process_role();
+        if self.state.map.keys == KeyFetching::Enabled || role == Some(ProcessRole::Gc) {
+            FillInterest::All
+        } else {
+            FillInterest::None
+        }
     }
 
     /// Like [`ClusterClient::refresh`], unless the answer to a heartbeat has just confirmed the map.
@@ -186,14 +213,38 @@ impl ClusterClient {
         self.refresh(timeout).await
     }
 
-    /// Fetches the cluster map from the registry, even if its epoch is known.
+    /// Fetches the whole cluster map, with the exact fill levels and silences.
     pub async fn reload(&self, timeout: Duration) -> Result<(), GroupError> {
-        self.fetch_newer(None, timeout).await
+        self.fetch_newer(Arc::default(), FillInterest::None, timeout)
+            .await
     }
 
-    async fn fetch_newer(&self, known: Option<Epoch>, timeout: Duration) -> Result<(), GroupError> {
+    /// Fetches the successor of `base`. That is the whole map if `base` is empty.
+    async fn fetch_newer(
+        &self,
+        base: Arc<ClusterMap>,
+        fills: FillInterest,
+        timeout: Duration,
+    ) -> Result<(), GroupError> {
         let cache = &self.state.map;
-        let newer = self.fetch_map(known, timeout).await?;
+        let known = (base.epoch != Epoch::default()).then_some(base.epoch);
+        let known_fills = (fills == FillInterest::All).then_some(base.fill_epoch);
+        let request = RegistryRequest::Map { known, known_fills };
+        let newer = match self.ask_any_replica(&request, timeout).await? {
+            RegistryReply::Unchanged => None,
+            RegistryReply::Map(map) => Some(map),
+            // Each map has the version of its own content. So one that overwrites a concurrent
+            // refresh only makes the next refresh repeat some changes.
+            RegistryReply::MapChanges(changes) => self.map().is_older_than(&changes).then(|| {
+                let mut map = Arc::unwrap_or_clone(base);
+                map.apply(changes);
+                map
+            }),
+            _other => {
+                let what = GroupId::REGISTRY.to_string();
+                return Err(GroupError::Protocol { what });
+            }
+        };
         if cache.keys == KeyFetching::Enabled {
             let snapshot = self.snapshot();
             // The keys come first, so that a shard never sees a new block service without its key.

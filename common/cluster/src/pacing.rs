@@ -32,6 +32,8 @@ pub(crate) struct ClientPace {
     bytes: TokenBucket,
     /// No request fails for its deadline before this one.
     grace: Mutex<Option<Deadline>>,
+    /// The epoch in which the identity had no limits. A new limit begins another epoch.
+    unlimited_in: Mutex<Option<eggs_proto::Epoch>>,
 }
 
 impl ClusterClient {
@@ -76,6 +78,7 @@ impl ClusterClient {
     }
 
     async fn ask_for_share(&self, demand: RateLimits) {
+        let epoch = self.map().epoch;
         let request = RegistryRequest::RateShare {
             client: self.state.client,
             demand,
@@ -83,6 +86,8 @@ impl ClusterClient {
         let share = Box::pin(self.registry::<RateLimits>(&request, TIMEOUT)).await;
         // Without an answer, the last share stays in use.
         if let (Ok(share), Some(pace)) = (share, self.state.pace.get()) {
+            let is_unlimited = share.requests.is_none() && share.bytes.is_none();
+            *pace.unlimited_in.lock() = is_unlimited.then_some(epoch);
             pace.requests.set_rate(share.requests);
             pace.bytes.set_rate(share.bytes);
         }
@@ -109,8 +114,11 @@ async fn follow_share(client: Weak<ClientState>) {
             requests: demand_of(&pace.requests, &mut requests),
             bytes: demand_of(&pace.bytes, &mut bytes),
         });
-        if demand != NO_DEMAND || round % IDLE_ROUNDS == 0 {
-            ClusterClient { state }.ask_for_share(demand).await;
+        let unlimited_in = state.pace.get().and_then(|pace| *pace.unlimited_in.lock());
+        let cluster = ClusterClient { state };
+        let may_have_limits = unlimited_in != Some(cluster.map().epoch);
+        if may_have_limits && (demand != NO_DEMAND || round % IDLE_ROUNDS == 0) {
+            cluster.ask_for_share(demand).await;
         }
     }
 }

@@ -12,11 +12,13 @@ use eggs_proto::registry::{
 };
 use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{
-    BlockServiceId, CallResult, ClusterMap, Epoch, GroupId, MessageKind, NodeId, Refusal,
-    ServiceKey, ServiceState, decode, encode,
+    BlockServiceId, CallResult, ClusterMap, GroupId, MessageKind, NodeId, Refusal, ServiceKey,
+    ServiceState, decode, encode,
 };
 use futures::future::join_all;
 
+use crate::ReplicaChoice;
+use crate::map::FillInterest;
 use crate::{ClusterClient, Deadline, GroupCall, GroupError};
 
 /// Time-out of one attempt.
@@ -42,22 +44,42 @@ impl ClusterClient {
         request: &RegistryRequest,
         timeout: Duration,
     ) -> Result<T, GroupError> {
+        self.ask_registry(ReplicaChoice::Leader, request, timeout)
+            .await
+    }
+
+    async fn ask_registry<T: TryFrom<RegistryReply>>(
+        &self,
+        replica: ReplicaChoice,
+        request: &RegistryRequest,
+        timeout: Duration,
+    ) -> Result<T, GroupError> {
         let registry = (GroupId::REGISTRY, MessageKind::Registry);
-        let call = GroupCall::to_leader(registry, (request.kind(), request), ATTEMPT);
+        let call = GroupCall {
+            replica,
+            ..GroupCall::to_leader(registry, (request.kind(), request), ATTEMPT)
+        };
         let reply: RegistryReply = self.call_group(&call, Deadline::after(timeout)).await?;
         reply.try_into().map_err(|_| GroupError::Protocol {
             what: GroupId::REGISTRY.to_string(),
         })
     }
 
-    /// Fetches the cluster map; `None` if `known` is current.
-    pub async fn fetch_map(
-        &self,
-        known: Option<Epoch>,
-        timeout: Duration,
-    ) -> Result<Option<ClusterMap>, GroupError> {
-        self.registry(&RegistryRequest::Map { known }, timeout)
+    /// Fetches the whole cluster map, past the cache.
+    pub async fn fetch_map(&self, timeout: Duration) -> Result<ClusterMap, GroupError> {
+        let (known, known_fills) = (None, None);
+        self.ask_any_replica(&RegistryRequest::Map { known, known_fills }, timeout)
             .await
+    }
+
+    /// Like [`ClusterClient::registry`]. Each client prefers another replica.
+    pub(crate) async fn ask_any_replica<T: TryFrom<RegistryReply>>(
+        &self,
+        request: &RegistryRequest,
+        timeout: Duration,
+    ) -> Result<T, GroupError> {
+        let replica = ReplicaChoice::AnyReplica(usize::from(self.state.client as u16));
+        self.ask_registry(replica, request, timeout).await
     }
 
     /// Fetches the keys of all block services; for servers only.
@@ -101,10 +123,20 @@ impl ClusterClient {
             services,
         };
         let asked = tokio::time::Instant::now();
-        if let RegistryReply::Heard { epoch, date } = self.registry(&request, timeout).await? {
+        if let RegistryReply::Heard {
+            epoch,
+            fill_epoch,
+            date,
+        } = self.registry(&request, timeout).await?
+        {
             let is_same_date = ClockSkew::of(date, eggs_rpc::clock::date()).is_none();
             self.state.date.note(asked, is_same_date);
-            (self.state.map.confirmation).note(asked, epoch <= self.map().epoch);
+            let (cache, map) = (&self.state.map, self.map());
+            let has_fills =
+                fill_epoch <= map.fill_epoch || self.fill_interest() == FillInterest::None;
+            cache
+                .confirmation
+                .note(asked, epoch <= map.epoch && has_fills);
         }
         Ok(())
     }

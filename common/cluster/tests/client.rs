@@ -57,7 +57,7 @@ impl Fake {
             Behaviour::Serve => {}
         }
         match request {
-            RegistryRequest::Map { known } => {
+            RegistryRequest::Map { known, .. } => {
                 let epoch = Epoch(self.epoch.load(Ordering::SeqCst));
                 Ok(if *known == Some(epoch) {
                     RegistryReply::Unchanged
@@ -141,10 +141,10 @@ async fn hints_are_followed_past_dead_processes_and_the_leader_is_remembered() {
     const CLIENTS: u64 = 10;
     for _ in 0..CLIENTS {
         let cluster = client(addresses.clone());
-        let map = cluster.fetch_map(None, LONG).await.unwrap().unwrap();
-        assert_eq!(map.epoch, Epoch(1));
-        let again = cluster.fetch_map(Some(Epoch(1)), LONG).await;
-        assert_eq!(again.unwrap(), None);
+        for _ in 0..2 {
+            let done = cluster.registry::<()>(&RegistryRequest::Health, LONG).await;
+            assert_eq!(done, Ok(()));
+        }
     }
     let asked = followers.iter().map(|one| one.asked.load(Ordering::SeqCst));
     assert!(asked.sum::<u64>() <= CLIENTS);
@@ -154,10 +154,10 @@ async fn hints_are_followed_past_dead_processes_and_the_leader_is_remembered() {
 #[tokio::test]
 async fn a_final_answer_is_given_at_once_and_silence_ends_by_the_deadline() {
     let refusing = Fake::new(Behaviour::Refuse(CallError::Forbidden));
-    let refused = client(vec![serve(&refusing)]).fetch_map(None, LONG).await;
+    let refused = client(vec![serve(&refusing)]).fetch_map(LONG).await;
     assert_eq!(refused, Err(GroupError::Forbidden));
     let silent = client(vec![nobody(), nobody()]);
-    let answer = silent.fetch_map(None, Duration::from_millis(200)).await;
+    let answer = silent.fetch_map(Duration::from_millis(200)).await;
     assert!(matches!(answer, Err(GroupError::Unreachable { .. })));
 }
 

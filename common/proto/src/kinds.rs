@@ -27,7 +27,7 @@ kinds! {
     ShardQuery:
     Lookup Stat List ReadLink Extents Directory Snapshots VisitTransients VisitDirectories VisitFiles
     VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Audit Tree
-    AuditTrees DirectoryAtLevel TestLock Owners ListSorted
+    AuditTrees DirectoryAtLevel TestLock Owners ListSorted VisitSnapshotDirectories
 }
 
 kinds! {

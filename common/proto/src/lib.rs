@@ -30,6 +30,7 @@ mod level;
 mod limits;
 pub mod location;
 mod map;
+mod map_changes;
 mod messages;
 mod most_free;
 pub mod moves;
@@ -75,6 +76,7 @@ pub use inode::{InodeId, InodeKind, NotAnInodeId};
 pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
 pub use limits::*;
 pub use map::{BlockServiceInfo, ClusterMap, GroupInfo, NodeInfo, ServiceState};
+pub use map_changes::MapChanges;
 pub use messages::{
     Malformed, UnexpectedReply, audit, authority, block, cdc, decode, encode, encode_after, meta,
     recovery, registry, replicas, shard, tree,

@@ -94,11 +94,10 @@ pub struct GroupInfo {
     pub leader: Option<NodeId>,
 }
 
-/// The whole map. Clients cache it, and fetch a new one when a request fails or an answer has a
-/// newer epoch.
+/// The whole map. Clients cache it, and keep it current with [`MapChanges`](crate::MapChanges).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMap {
-    /// Version.
+    /// Version of everything but the fill levels of disks.
     pub epoch: Epoch,
     /// The date of the cluster when the map was taken.
     pub time: Time,
@@ -113,6 +112,8 @@ pub struct ClusterMap {
     pub quotas: Vec<Quota>,
     /// Which formats and messages the processes may use.
     pub level: FeatureLevel,
+    /// Version of the fill levels. It grows when a disk has filled or emptied by a percent.
+    pub fill_epoch: Epoch,
 }
 
 impl ClusterMap {

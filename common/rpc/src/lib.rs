@@ -91,7 +91,7 @@ pub use frame_reader::payload_buffer;
 pub use handler::{Handler, Peer, Reply, Request};
 pub use handshake::DetachedConnection;
 pub use https::{HttpsAcceptor, HttpsStream, SelfSignedCertificate};
-pub use limits::{ClientLimits, ServerLimits};
+pub use limits::{ClientLimits, ServerLimits, machine_memory_bytes};
 pub use payload::Payload;
 pub use server::{ActivityMeter, MetadataOperation, Server};
 pub use token_bucket::TokenBucket;

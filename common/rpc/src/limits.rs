@@ -2,11 +2,20 @@
 
 use std::time::Duration;
 
+/// An idle connection takes about a tenth of this.
+const MEMORY_PER_CONNECTION: usize = 256 << 10;
+
+/// The memory of this machine, in bytes.
+pub fn machine_memory_bytes() -> usize {
+    let info = rustix::system::sysinfo();
+    (info.totalram as usize).saturating_mul(info.mem_unit as usize)
+}
+
 /// Limits of a server.
 #[derive(Clone, Debug)]
 pub struct ServerLimits {
     /// Maximum number of authenticated connections of clients. Servers have as many of their own.
-    /// Default: 16,384.
+    /// Default: one for each 256 KiB of the machine's memory, at least 16,384.
     pub connections: usize,
     /// Maximum number of concurrent handshakes. A further one displaces another, as
     /// [`crate::ConnectionTable`] decides. Default: 1,024.
@@ -38,10 +47,21 @@ pub struct ServerLimits {
     pub stop_ms: u64,
 }
 
+impl ServerLimits {
+    /// The default limits, with another number of connections if one is given.
+    pub fn with_connections(most: Option<std::num::NonZeroUsize>) -> Self {
+        let limits = Self::default();
+        Self {
+            connections: most.map_or(limits.connections, usize::from),
+            ..limits
+        }
+    }
+}
+
 impl Default for ServerLimits {
     fn default() -> Self {
         Self {
-            connections: 16_384,
+            connections: (machine_memory_bytes() / MEMORY_PER_CONNECTION).max(16_384),
             handshakes: 1024,
             in_flight_per_connection: 1024,
             payload_bytes_in_flight: 512 << 20,

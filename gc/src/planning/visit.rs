@@ -1,7 +1,7 @@
 //! Decides which parts of a shard a pass has to visit.
 //!
 //! Reading a shard's counters costs one small query. Walking its directories costs a query for each
-//! of them.
+//! one that has snapshots.
 
 use eggs_proto::shard::Usage;
 use eggs_proto::{BlockId, FileTime, Time};

@@ -70,6 +70,9 @@ pub struct ServerArgs {
     /// the machine's memory, at least 64
     #[arg(long, default_value_t = default_cache_mb(), value_parser = cache_mb)]
     pub cache_mb: usize,
+    /// Most connections of clients [default: one for each 256 KiB of memory, at least 16384]
+    #[arg(long, value_name = "N")]
+    pub connections_max: Option<std::num::NonZeroUsize>,
     /// Log requests that take at least so many milliseconds, with the id of their trace
     #[arg(long, env = "EGGS_SLOW_MS", default_value_t = eggs_trace::SLOW_MS)]
     pub slow_ms: u64,
@@ -111,6 +114,7 @@ impl ServerArgs {
             registry: self.registry,
             credentials: Credentials::of_process(&self.secret_file, NodeId::new(role, self.id))?,
             http: self.http,
+            connections_max: self.connections_max,
             block_cache_bytes: self.cache_mb << 20,
             check_ms: self.check_seconds * 1000,
             timing: Timing {
@@ -126,17 +130,7 @@ impl ServerArgs {
 fn default_cache_mb() -> usize {
     const SHARE: usize = 96;
     let least = Limits::default().block_cache_bytes >> 20;
-    let told = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    total_mb(&told).map_or(least, |total| (total / SHARE).clamp(least, CACHE_MB_MAX))
-}
-
-/// The memory of the machine in megabytes, from the text of `/proc/meminfo`.
-fn total_mb(told: &str) -> Option<usize> {
-    let line = told
-        .lines()
-        .find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kilobytes: usize = line.trim().strip_suffix(" kB")?.parse().ok()?;
-    Some(kilobytes >> 10)
+    ((eggs_rpc::machine_memory_bytes() >> 20) / SHARE).clamp(least, CACHE_MB_MAX)
 }
 
 fn cache_mb(text: &str) -> Result<usize, String> {
@@ -268,16 +262,6 @@ mod tests {
         for bad in ["--cache-mb=3", "--cache-mb=-1", "--cache-mb=9999999999"] {
             assert!(parse(&[peers, bad]).is_err(), "{bad}");
         }
-    }
-
-    #[test]
-    fn the_memory_of_the_machine_is_read() {
-        let told = "MemTotal:       24689428 kB\nMemFree:        12345678 kB\n";
-        assert_eq!(total_mb(told), Some(24_110));
-        for nothing in ["", "MemFree: 1 kB", "MemTotal: 5", "MemTotal: x kB"] {
-            assert_eq!(total_mb(nothing), None, "{nothing}");
-        }
-        assert!((64..=CACHE_MB_MAX).contains(&default_cache_mb()));
     }
 
     #[test]

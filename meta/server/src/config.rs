@@ -20,6 +20,8 @@ pub enum InitialMembership {
 /// The configuration of a server.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
+    /// Most connections of clients; `None` for a default from the memory.
+    pub connections_max: Option<std::num::NonZeroUsize>,
     /// The number of the server among those of its role.
     pub id: u32,
     /// The directory for all its data.

@@ -139,7 +139,7 @@ impl ProcessParts {
     ) -> anyhow::Result<RunningServer> {
         let limits = ServerLimits {
             stop_ms: STOP_MS,
-            ..ServerLimits::default()
+            ..ServerLimits::with_connections(self.config.connections_max)
         };
         let credentials = self.config.credentials.clone();
         let router = program.router.clone();

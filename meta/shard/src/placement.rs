@@ -1,7 +1,8 @@
 //! Chooses the block services for the blocks of an extent.
 //!
-//! Each block goes to another failure domain. Services with earlier extents of the file come first,
-//! so that a file stays on few services. The rest is a weighted random sample without replacement.
+//! Each block goes to another failure domain. Services with neighboring extents of the file come
+//! first, so that a small file stays on few services.
+//! The rest is a weighted random sample without replacement.
 //! The weight is the free space of a disk, lowered if it is slow or failing ([`share`]).
 //!
 //! A final shuffle spreads the parity blocks over all services.

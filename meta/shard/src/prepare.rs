@@ -27,6 +27,9 @@ use crate::{LeaderDecision, ShardCommand};
 
 /// The number of recent extents whose block services are preferred for the next extent.
 const STICKY_EXTENTS: usize = 4;
+/// A file changes its disks after so many bytes, so that its readers spread over the cluster
+/// (ADR 89).
+const RUN_BYTES: u64 = 64 << 20;
 
 /// What the leader knows besides the state.
 pub struct PrepareContext<'a> {
@@ -117,10 +120,16 @@ pub(crate) fn check_exclude(exclude: &[BlockServiceId]) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// The services of the last extents of a file, the most recent first.
-pub(crate) fn services_of(read: StateReader<'_>, file: InodeId) -> OpResult<Vec<BlockServiceId>> {
+/// The services of the last extents that begin in the same run as `offset`, the latest first.
+pub(crate) fn services_of(
+    read: StateReader<'_>,
+    file: InodeId,
+    offset: u64,
+) -> OpResult<Vec<BlockServiceId>> {
     let mut services = Vec::new();
-    for record in read.extents_until(file, u64::MAX, STICKY_EXTENTS)? {
+    let start = offset / RUN_BYTES * RUN_BYTES;
+    let last = read.extents_until(file, start + (RUN_BYTES - 1), STICKY_EXTENTS)?;
+    for record in last.iter().filter(|it| it.extent.offset >= start) {
         for service in crate::state::services(&record.extent) {
             if service != BlockServiceId::NOWHERE && !services.contains(&service) {
                 services.push(service);

@@ -90,6 +90,7 @@ pub(crate) fn map_of(domains: u32) -> ClusterMap {
     ClusterMap {
         services,
         level: eggs_proto::LevelRange::SUPPORTED.newest,
+        fill_epoch: eggs_proto::Epoch(0),
         ..ClusterMap::default()
     }
 }

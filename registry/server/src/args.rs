@@ -71,6 +71,9 @@ pub struct Args {
     /// File with the credential of this process, which replaces it at each renewal.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
+    /// Most connections of clients [default: one for each 256 KiB of memory, at least 16384]
+    #[arg(long, value_name = "N")]
+    connections_max: Option<std::num::NonZeroUsize>,
     /// Name of the cluster, for people.
     #[arg(long, value_name = "NAME", default_value = "eggsfs")]
     cluster_name: String,
@@ -108,6 +111,7 @@ impl Args {
             .rebuild_empty_after
             .map(|seconds| Duration::from_secs(seconds.into()));
         config.http = self.http;
+        config.connections_max = self.connections_max;
         if let (Some(chain), Some(key)) = (self.tls_certificate, self.tls_key) {
             config.dashboard = DashboardMode::Certified(HttpsAcceptor::load(&chain, &key)?.into());
         }

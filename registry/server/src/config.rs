@@ -52,6 +52,8 @@ pub enum DashboardMode {
 /// Configuration of one replica.
 #[derive(Clone, Debug)]
 pub struct Config {
+    /// Most connections of clients; `None` for a default from the memory.
+    pub connections_max: Option<std::num::NonZeroUsize>,
     /// Number of this process in `peers`.
     pub id: u32,
     /// Directory of the log and the state; created if missing.
@@ -105,6 +107,7 @@ impl Config {
             peers,
             beginning: Beginning::Founder,
             rebuild_empty_after: None,
+            connections_max: None,
             credentials,
             cluster_name: "eggsfs".into(),
             stale_ms: STALE_MS,

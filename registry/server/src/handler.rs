@@ -35,6 +35,7 @@ use crate::dashboard_access;
 use crate::last_known::last_known;
 use crate::leader_forwarding::LeaderForwarder;
 use crate::locations;
+use crate::map_requests;
 use crate::members;
 use crate::permissions::{permits, permits_kind};
 use crate::queries;
@@ -184,6 +185,16 @@ impl RegistryHandler {
                         );
                         return reply_of(&share.await);
                     }
+                    Ok(RegistryRequest::Map { known, known_fills }) => {
+                        name_request("Map");
+                        let (identity, known) = (peer.identity.clone(), (known, known_fills));
+                        let answer =
+                            map_requests::answer(&started.replica, identity, known, deadline);
+                        return answer.await.map_or_else(refuse, |body| Reply {
+                            body,
+                            payload: Bytes::new(),
+                        });
+                    }
                     Ok(RegistryRequest::LastKnown) => {
                         (None, last_known(&started.node, &started.replica).await)
                     }
@@ -242,15 +253,7 @@ impl RegistryHandler {
 
 impl Handler for RegistryHandler {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
-        let identity = peer
-            .identity
-            .as_ref()
-            .filter(|_| request.kind == MessageKind::Registry);
-        let reply = self.reply(peer, request).await;
-        match identity {
-            Some(identity) => restricted::filter(identity, reply).into(),
-            None => reply.into(),
-        }
+        self.reply(peer, request).await.into()
     }
 
     fn admit(&self, identity: &ClientIdentity) -> AdmissionVerdict {
@@ -273,10 +276,13 @@ fn reply_of(outcome: &RegistryOutcome) -> Reply {
 }
 
 /// Handles a request that the peer may send.
-async fn answer(replica: &Replica, request: RegistryRequest, deadline: Instant) -> RegistryOutcome {
+async fn answer(
+    replica: &Arc<Replica>,
+    request: RegistryRequest,
+    deadline: Instant,
+) -> RegistryOutcome {
     name_request(request.kind());
     match request {
-        RegistryRequest::Map { known } => queries::map(replica, known, deadline).await,
         RegistryRequest::Clock { report } => crate::clock_reports::answer(replica, report),
         RegistryRequest::Health => queries::cluster_health(replica, deadline).await,
         RegistryRequest::Disks => queries::disks(replica, deadline).await,
@@ -433,7 +439,9 @@ async fn answer(replica: &Replica, request: RegistryRequest, deadline: Instant) 
             note_program(replica, (id, node), program, deadline).await
         }
         // These are answered before.
-        RegistryRequest::LastKnown | RegistryRequest::Dashboard { .. } => Err(CallError::NotHosted),
+        RegistryRequest::Map { .. }
+        | RegistryRequest::LastKnown
+        | RegistryRequest::Dashboard { .. } => Err(CallError::NotHosted),
         RegistryRequest::LostProcesses => queries::lost_processes(replica, deadline).await,
         RegistryRequest::NoteRecovery { id, plan } => {
             let command = RegistryCommand::NoteRecovery(plan);

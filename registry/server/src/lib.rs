@@ -29,6 +29,7 @@ mod identity;
 mod last_known;
 mod leader_forwarding;
 mod locations;
+mod map_requests;
 mod members;
 mod observer;
 mod permissions;
@@ -42,6 +43,7 @@ mod run;
 mod samples;
 mod staleness;
 mod status;
+mod view_cache;
 mod work_reports;
 
 pub use config::{Beginning, Config, DashboardMode};

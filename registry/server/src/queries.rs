@@ -1,48 +1,36 @@
 //! Read-only requests.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_host::not_read;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::RegistryReply;
 use eggs_proto::settings::{ClusterSettings, RateLimits};
-use eggs_proto::{CallError, Epoch, Time};
+use eggs_proto::{CallError, Time};
 use eggs_registry_state::{
-    ClusterView, RegistryOutcome, client_identities, health, map_version, observed_time,
+    RegistryOutcome, client_identities, fill_epoch, health, map_version, observed_time,
     service_keys, upgrade_status,
 };
 
 use crate::remedies::ProcessManager;
 use crate::replica::Replica;
+use crate::view_cache::SharedView;
 
 /// A heartbeat waits at most this long for a quorum to confirm the leader.
 const CONFIRM_TIMEOUT: Duration = Duration::from_millis(100);
-
-/// The cluster map, unless the caller has this epoch already.
-pub(crate) async fn map(
-    replica: &Replica,
-    known: Option<Epoch>,
-    deadline: Instant,
-) -> RegistryOutcome {
-    linearizable(replica, deadline, |store| {
-        let (epoch, _) = map_version(store)?;
-        if known == Some(epoch) {
-            return Ok(RegistryReply::Unchanged);
-        }
-        Ok(RegistryReply::Map(ClusterView::read(store)?.map))
-    })
-    .await
-}
 
 /// The answer to a heartbeat. It confirms nothing while the leader is not sure that it leads.
 pub(crate) async fn confirm(replica: &Replica, deadline: Instant) -> RegistryReply {
     let deadline = deadline.min(Instant::now() + CONFIRM_TIMEOUT);
     let heard = linearizable(replica, deadline, |store| {
         let (epoch, _) = map_version(store)?;
+        let fill_epoch = fill_epoch(store)?;
         let date = eggs_rpc::clock::agreed_date();
         Ok(
             date.map_or(RegistryReply::Done, |date| RegistryReply::Heard {
                 epoch,
+                fill_epoch,
                 date,
             }),
         )
@@ -75,14 +63,15 @@ pub(crate) async fn certificates(replica: &Replica, deadline: Instant) -> Regist
 }
 
 /// The health findings.
-pub(crate) async fn cluster_health(replica: &Replica, deadline: Instant) -> RegistryOutcome {
-    linearizable(replica, deadline, |store| {
-        let view = replica.view(store)?;
-        let mut health = health(&view);
+pub(crate) async fn cluster_health(replica: &Arc<Replica>, deadline: Instant) -> RegistryOutcome {
+    let ready = replica.group.ready_to_read(deadline).await;
+    ready.map_err(not_read)?;
+    let report = replica.answer_from_view(|SharedView { view, .. }| {
+        let mut health = health(view);
         ProcessManager::of_environment().adapt(&mut health.findings, &view.map);
-        Ok(RegistryReply::Health(health))
-    })
-    .await
+        RegistryReply::Health(health)
+    });
+    report.await
 }
 
 /// The numbers of damaged files, and the time of the last scrub.

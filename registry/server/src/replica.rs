@@ -20,6 +20,7 @@ use crate::disk_latencies::PendingLatencies;
 use crate::heartbeats::PendingHeartbeats;
 use crate::rate_shares::RateShares;
 use crate::staleness::StateAge;
+use crate::view_cache::ViewCache;
 use crate::work_reports::WorkReports;
 
 /// This process's replica of the registry, with its state in memory.
@@ -39,6 +40,7 @@ pub(crate) struct Replica {
     pub activity: ActivityReports,
     pub shares: RateShares,
     pub clocks: ClockReports,
+    pub views: ViewCache,
     /// The settings as of an epoch. Clients and collectors need them every second.
     pub settings: Mutex<(Epoch, Arc<ClusterSettings>)>,
 }

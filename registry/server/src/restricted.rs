@@ -1,14 +1,11 @@
 //! Requests of restricted clients (ADR 57). They may fetch the cluster map and their share of the
 //! limits, and renew their credentials.
 
-use bytes::Bytes;
-use eggs_proto::registry::RegistryReply;
 use eggs_proto::{
-    AccessDenial, AccessProblem, AccessRight, AdmissionVerdict, CallError, ClientIdentity, Refusal,
-    decode, encode,
+    AccessDenial, AccessProblem, AdmissionVerdict, CallError, ClientIdentity, Refusal,
 };
-use eggs_registry_state::{RegistryOutcome, client_identity};
-use eggs_rpc::{Peer, Reply};
+use eggs_registry_state::client_identity;
+use eggs_rpc::Peer;
 
 use crate::queries;
 use crate::replica::Replica;
@@ -40,20 +37,4 @@ pub(crate) fn denial(peer: &Peer) -> CallError {
         inode: None,
     };
     Refusal::Denied(Box::new(denial)).into()
-}
-
-/// Removes from a cluster map what does not concern the client: the quotas of other directories.
-pub(crate) fn filter(identity: &ClientIdentity, reply: Reply) -> Reply {
-    match decode::<RegistryOutcome>(&reply.body) {
-        Ok(Ok(RegistryReply::Map(mut map))) => {
-            map.quotas
-                .retain(|quota| identity.grants(quota.dir, AccessRight::Read));
-            let outcome: RegistryOutcome = Ok(RegistryReply::Map(map));
-            Reply {
-                body: encode(&outcome).into(),
-                payload: Bytes::new(),
-            }
-        }
-        Ok(_) | Err(_) => reply,
-    }
 }

@@ -73,7 +73,7 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
     ));
     let limits = ServerLimits {
         payload_bytes_in_flight: BYTES_IN_FLIGHT,
-        ..ServerLimits::default()
+        ..ServerLimits::with_connections(config.connections_max)
     };
     let server = Server::bind(
         config.listen,
@@ -184,6 +184,7 @@ async fn begin(
         work: Default::default(),
         activity: Default::default(),
         shares: Default::default(),
+        views: Default::default(),
         settings: Default::default(),
         judge_every: config.judge_every,
         slow: config.slow,

@@ -44,7 +44,7 @@ pub(crate) struct AppliedState {
     pub is_leader: bool,
     /// How long the state has not changed.
     pub age: Duration,
-    pub view: ClusterView,
+    pub shared: std::sync::Arc<crate::view_cache::SharedView>,
 }
 
 /// The replica that answers, and how current its state is.
@@ -100,7 +100,7 @@ struct TotalsJson {
 impl AppliedState {
     /// The cluster's health, with findings about this replica itself.
     pub(crate) fn health(&self) -> HealthReport {
-        let mut findings = eggs_registry_state::health(&self.view).findings;
+        let mut findings = eggs_registry_state::health(&self.shared.view).findings;
         // A leader commits every second, unless it has lost its majority.
         if self.leader.is_none() || (self.is_leader && self.age > OLD) {
             findings.push(HealthFinding {
@@ -126,7 +126,7 @@ impl AppliedState {
                 remedy: format!("tail DIR/log/{}.log", self.node),
             });
         }
-        ProcessManager::of_environment().adapt(&mut findings, &self.view.map);
+        ProcessManager::of_environment().adapt(&mut findings, &self.shared.view.map);
         HealthReport::of(findings)
     }
 
@@ -141,7 +141,7 @@ impl AppliedState {
     }
 
     fn served_by(&self) -> ServedByJson {
-        let map = &self.view.map;
+        let map = &self.shared.view.map;
         ServedByJson {
             version: env!("CARGO_PKG_VERSION"),
             cluster: self.cluster_name.clone(),
@@ -163,10 +163,10 @@ impl AppliedState {
         StatusJson {
             served: self.served_by(),
             health: self.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::of(&self.view.map)),
-            groups: GroupJson::all(&self.view),
-            domains: DomainJson::all(&self.view, self.age_ms()),
-            nodes: NodeJson::all(&self.view, self.age_ms()),
+            totals: TotalsJson::new(&ClusterTotals::of(&self.shared.view.map)),
+            groups: GroupJson::all(&self.shared.view),
+            domains: DomainJson::all(&self.shared.view, self.age_ms()),
+            nodes: NodeJson::all(&self.shared.view, self.age_ms()),
         }
     }
 

@@ -34,16 +34,19 @@ pub(crate) struct FillChange {
 }
 
 impl FillChange {
-    /// Returns true if clients should place blocks differently: the level changed, or more than 1 %
+    /// Returns true if the disk has another [`FillLevel`]. All clients learn that.
+    pub(crate) fn changes_level(self) -> bool {
+        FillLevel::of(self.capacity_bytes, self.available_bytes)
+            != FillLevel::of(self.published_capacity_bytes, self.published_bytes)
+    }
+
+    /// Returns true if shards should place blocks differently: the level changed, or more than 1 %
     /// of the disk.
     pub(crate) fn matters(self) -> bool {
         let moved = self.available_bytes.abs_diff(self.published_bytes);
         let grown = self.capacity_bytes.abs_diff(self.published_capacity_bytes);
         let percent = self.capacity_bytes / 100;
-        FillLevel::of(self.capacity_bytes, self.available_bytes)
-            != FillLevel::of(self.published_capacity_bytes, self.published_bytes)
-            || moved > percent
-            || grown > percent
+        self.changes_level() || moved > percent || grown > percent
     }
 }
 

@@ -32,6 +32,7 @@ mod health;
 mod inventory;
 mod limits;
 mod machine;
+mod map_log;
 mod ops;
 mod record;
 mod redundancy_guard;
@@ -63,6 +64,7 @@ pub use limits::{
     SUCCESSION_PAUSE_MS,
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
+pub use map_log::map_changes;
 pub use ops::settings;
 pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
 pub use ops::{NameContender, is_granted, reviews};
@@ -72,7 +74,7 @@ pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};
 pub use view::{
-    ClusterView, NodeCondition, address_of, client_identities, client_identity, disks, is_bound,
-    is_registered, map_version, members, observed_time, schemes_need_note, service_keys, space_of,
-    upgrade_status,
+    ClusterView, NodeCondition, address_of, client_identities, client_identity, disks, fill_epoch,
+    is_bound, is_registered, map_version, members, observed_time, schemes_need_note, service_keys,
+    space_of, upgrade_status,
 };

@@ -31,6 +31,8 @@ pub(crate) struct ClusterRecord {
     pub nodes: u32,
     /// Number of disks.
     pub services: u32,
+    /// Version of the fill levels of disks.
+    pub fill_epoch: Epoch,
 }
 
 impl ClusterRecord {
@@ -67,11 +69,11 @@ pub(crate) struct NodeRecord {
 }
 
 impl NodeRecord {
-    pub(crate) fn info(&self, node: NodeId) -> NodeInfo {
+    pub(crate) fn info(&self, node: NodeId, cluster: &ClusterRecord) -> NodeInfo {
         NodeInfo {
             node,
             address: self.address.clone(),
-            last_seen: self.last_seen,
+            last_seen: cluster.last_seen(self.last_seen, self.seen_ms),
             started: self.started,
         }
     }
@@ -91,14 +93,18 @@ pub(crate) struct ServiceRecord {
     pub last_seen: Time,
     /// Observed time of the last report.
     pub seen_ms: u64,
-    /// Available bytes when the epoch last grew because of them.
+    /// Available bytes when the fill level was last published.
     pub published_bytes: u64,
-    /// Capacity when the epoch last grew because of it.
+    /// Capacity at that time.
     pub published_capacity_bytes: u64,
 }
 
 impl ServiceRecord {
-    pub(crate) fn info(&self, service: BlockServiceId) -> BlockServiceInfo {
+    pub(crate) fn info(
+        &self,
+        service: BlockServiceId,
+        cluster: &ClusterRecord,
+    ) -> BlockServiceInfo {
         BlockServiceInfo {
             service,
             node: self.node,
@@ -109,7 +115,7 @@ impl ServiceRecord {
             available_bytes: self.available_bytes,
             used_bytes: self.used_bytes,
             blocks: self.blocks,
-            last_seen: self.last_seen,
+            last_seen: cluster.last_seen(self.last_seen, self.seen_ms),
         }
     }
 }

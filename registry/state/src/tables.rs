@@ -9,7 +9,7 @@ use eggs_machine::{
 };
 use eggs_proto::registry::SchemeInUse;
 use eggs_proto::sign_in::TokenHash;
-use eggs_proto::{BlockServiceId, Checksum, GroupId, InodeId, NodeId, Scheme, StorageClass};
+use eggs_proto::{BlockServiceId, Checksum, Epoch, GroupId, InodeId, NodeId, Scheme, StorageClass};
 
 /// One [`crate::record::ClusterRecord`] under the empty key.
 pub(crate) const CLUSTER: Table = Table(16);
@@ -100,8 +100,13 @@ pub(crate) const RECOVERY: Table = Table(60);
 /// Hash of a token → what it grants on the dashboard.
 pub(crate) const GRANTS: Table = Table(62);
 
+/// Recent epoch → the [`crate::map_log::MapEntries`] that it has changed.
+pub(crate) const MAP_LOG: Table = Table(63);
+/// The same for recent versions of the fill levels.
+pub(crate) const FILL_LOG: Table = Table(64);
+
 /// The tables of the registry.
-pub const TABLES: [TableSpec; 36] = [
+pub const TABLES: [TableSpec; 38] = [
     TableSpec {
         table: CLUSTER,
         name: "registry_cluster",
@@ -246,6 +251,14 @@ pub const TABLES: [TableSpec; 36] = [
         table: GRANTS,
         name: "registry_grants",
     },
+    TableSpec {
+        table: MAP_LOG,
+        name: "registry_map_log",
+    },
+    TableSpec {
+        table: FILL_LOG,
+        name: "registry_fill_log",
+    },
 ];
 
 /// An id that is the key of a table.
@@ -275,6 +288,15 @@ impl TableKey for NodeId {
 }
 
 impl TableKey for BlockServiceId {
+    fn bytes(self) -> Vec<u8> {
+        self.0.to_be_bytes().to_vec()
+    }
+    fn parse(bytes: &[u8]) -> Option<Self> {
+        Some(Self(u64::from_be_bytes(bytes.try_into().ok()?)))
+    }
+}
+
+impl TableKey for Epoch {
     fn bytes(self) -> Vec<u8> {
         self.0.to_be_bytes().to_vec()
     }

@@ -1,8 +1,9 @@
 //! The state while one command changes it.
 
 use eggs_machine::{ApplyContext, Fault, Store};
-use eggs_proto::{Epoch, Refusal, Time};
+use eggs_proto::{BlockServiceId, Refusal, Time};
 
+use crate::map_log::{self, MapEntries, MapEntry};
 use crate::record::ClusterRecord;
 use crate::tables;
 
@@ -27,13 +28,6 @@ impl From<Fault> for CommandError {
     }
 }
 
-/// Whether a command changed what clients act upon.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MapChange {
-    None,
-    Changed,
-}
-
 /// The state while one command changes it.
 pub(crate) struct Transaction<'a> {
     pub store: &'a mut dyn Store,
@@ -42,7 +36,8 @@ pub(crate) struct Transaction<'a> {
     pub now: Time,
     /// Steady time, for waiting.
     pub steady: Time,
-    news: MapChange,
+    changed: MapEntries,
+    filled: MapEntries,
 }
 
 impl<'a> Transaction<'a> {
@@ -53,24 +48,32 @@ impl<'a> Transaction<'a> {
             cluster,
             now: clocks.now,
             steady: clocks.steady,
-            news: MapChange::None,
+            changed: MapEntries::default(),
+            filled: MapEntries::default(),
         })
     }
 
-    /// Marks the map as changed, so that clients fetch it again.
-    pub(crate) fn advance_epoch(&mut self) {
-        self.news = MapChange::Changed;
+    /// Marks an entry of the map as changed, so that all peers fetch it.
+    pub(crate) fn advance_epoch(&mut self, entry: MapEntry) {
+        self.changed.0.insert(entry);
     }
 
-    /// Stores the cluster's record. The epoch grows by one if the map changed.
+    /// Marks the fill level of a disk as changed, so that the peers that place blocks fetch it.
+    pub(crate) fn advance_fill_epoch(&mut self, service: BlockServiceId) {
+        self.filled.0.insert(MapEntry::Service(service));
+    }
+
+    /// Stores the cluster's record. Each epoch grows by one if its part of the map has changed.
     pub(crate) fn finish(mut self) {
-        self.cluster.time = self.now;
-        match self.news {
-            MapChange::None => {}
-            MapChange::Changed => {
-                self.cluster.epoch = Epoch(self.cluster.epoch.0.saturating_add(1));
-            }
-        }
-        tables::put(self.store, tables::CLUSTER, (), &self.cluster);
+        let (store, cluster) = (self.store, &mut self.cluster);
+        cluster.time = self.now;
+        map_log::append(store, tables::MAP_LOG, &mut cluster.epoch, &self.changed);
+        map_log::append(
+            store,
+            tables::FILL_LOG,
+            &mut cluster.fill_epoch,
+            &self.filled,
+        );
+        tables::put(store, tables::CLUSTER, (), cluster);
     }
 }

@@ -73,30 +73,24 @@ impl ClusterView {
         let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
         let mut view = Self::default();
         view.map.epoch = cluster.epoch;
+        view.map.fill_epoch = cluster.fill_epoch;
         view.map.time = cluster.time;
         for (node, record) in tables::list::<NodeId, NodeRecord>(store, NODES)? {
-            let mut info = record.info(node);
-            info.last_seen = cluster.last_seen(info.last_seen, record.seen_ms);
-            view.map.nodes.push(info);
+            view.map.nodes.push(record.info(node, &cluster));
             view.nodes.push(NodeCondition {
                 silent_ms: cluster.silent_ms(record.seen_ms),
                 down: cluster.is_stale(record.seen_ms),
             });
         }
         for (service, record) in services::list(store)? {
-            let mut info = record.info(service);
-            info.last_seen = cluster.last_seen(info.last_seen, record.seen_ms);
-            view.map.services.push(info);
+            view.map.services.push(record.info(service, &cluster));
             view.services.push(record.condition);
         }
         view.map.groups = read_groups(store)?;
         view.contenders = crate::ops::contenders(store, &cluster)?;
         view.reviews = crate::reviews(store)?;
         view.replicas = crate::ReplicaFacts::read(store, cluster.observed_ms)?;
-        let quotas = tables::list::<InodeId, QuotaRecord>(store, QUOTAS)?.into_iter();
-        view.map.quotas = quotas
-            .map(|(dir, QuotaRecord { limits })| Quota { dir, limits })
-            .collect();
+        view.map.quotas = read_quotas(store)?;
         let level: Option<LevelRecord> = tables::get(store, LEVEL, ())?;
         view.map.level = level.unwrap_or_default().level;
         view.last_backup = crate::settings(store)?.last_backup;
@@ -138,6 +132,12 @@ impl ClusterView {
     pub fn is_up(&self, node: NodeId) -> bool {
         self.node(node).is_some_and(|condition| !condition.down)
     }
+}
+
+pub(crate) fn read_quotas(store: &dyn StoreRead) -> Result<Vec<Quota>, Fault> {
+    let quotas = tables::list::<InodeId, QuotaRecord>(store, QUOTAS)?.into_iter();
+    let quota = |(dir, QuotaRecord { limits })| Quota { dir, limits };
+    Ok(quotas.map(quota).collect())
 }
 
 fn read_groups(store: &dyn StoreRead) -> Result<Vec<GroupInfo>, Fault> {
@@ -200,6 +200,12 @@ pub fn upgrade_status(store: &dyn StoreRead) -> Result<UpgradeStatus, Fault> {
 pub fn map_version(store: &dyn StoreRead) -> Result<(Epoch, Time), Fault> {
     let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
     Ok((cluster.epoch, cluster.time))
+}
+
+/// The version of the fill levels of disks.
+pub fn fill_epoch(store: &dyn StoreRead) -> Result<Epoch, Fault> {
+    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
+    Ok(cluster.fill_epoch)
 }
 
 /// For how long leaders have accepted heartbeats. No jump of the date moves this time.

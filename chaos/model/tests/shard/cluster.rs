@@ -55,6 +55,7 @@ fn map() -> ClusterMap {
     ClusterMap {
         services: (1..=16).map(service).collect(),
         level: eggs_proto::LevelRange::SUPPORTED.newest,
+        fill_epoch: eggs_proto::Epoch(0),
         ..ClusterMap::default()
     }
 }

@@ -43,6 +43,7 @@ impl World {
             | ShardQuery::ListSorted(_)
             | ShardQuery::VisitTransients { .. }
             | ShardQuery::VisitDirectories { .. }
+            | ShardQuery::VisitSnapshotDirectories { .. }
             | ShardQuery::VisitFiles { .. }
             | ShardQuery::VisitGarbage { .. }
             | ShardQuery::Owners { .. }

@@ -54,11 +54,24 @@ pub struct Statistics {
 
 /// The last known counters of each shard, and when they were read.
 #[derive(Debug, Default)]
-pub(crate) struct StatisticsCache(Mutex<(BTreeMap<ShardId, Usage>, Option<Instant>)>);
+pub(crate) struct StatisticsCache {
+    usages: Mutex<(BTreeMap<ShardId, Usage>, Option<Instant>)>,
+    /// When the client last asked for the fill levels of disks.
+    fills_asked: Mutex<Option<Instant>>,
+}
+
+/// The client asks for fill levels at most this often. It waits half as long for them.
+const FILLS_FRESH: Duration = Duration::from_secs(2);
 
 impl Client {
     /// Returns the usage of the cluster. File counts may be 10 seconds old.
     pub async fn statistics(&self) -> Result<Statistics, ClientError> {
+        if self.inner.statistics.are_fills_due() {
+            let refreshed = self.inner.cluster.refresh_with_fills(FILLS_FRESH / 2).await;
+            if let Err(error) = refreshed {
+                tracing::debug!(%error, "the free space may be outdated");
+            }
+        }
         let usages = match self.inner.statistics.fresh() {
             Some(usages) => usages,
             None if self.inner.places.is_some() => BTreeMap::new(), // not for restricted clients
@@ -91,14 +104,24 @@ impl Client {
 }
 
 impl StatisticsCache {
+    /// Returns true if the caller has to ask for the fill levels.
+    fn are_fills_due(&self) -> bool {
+        let mut asked = self.fills_asked.lock();
+        let is_due = asked.is_none_or(|at| at.elapsed() >= FILLS_FRESH);
+        if is_due {
+            *asked = Some(Instant::now());
+        }
+        is_due
+    }
+
     fn fresh(&self) -> Option<BTreeMap<ShardId, Usage>> {
-        let cache = self.0.lock();
+        let cache = self.usages.lock();
         let taken = cache.1?;
         (taken.elapsed() < FRESH).then(|| cache.0.clone())
     }
 
     fn update(&self, answers: impl Iterator<Item = (ShardId, Usage)>) -> BTreeMap<ShardId, Usage> {
-        let mut cache = self.0.lock();
+        let mut cache = self.usages.lock();
         cache.0.extend(answers);
         cache.1 = Some(Instant::now());
         cache.0.clone()

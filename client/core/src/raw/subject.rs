@@ -23,6 +23,7 @@ pub(super) fn subject(query: &ShardQuery) -> Option<InodeId> {
         | ShardQuery::Owners { file } => Some(*file),
         ShardQuery::VisitTransients { .. }
         | ShardQuery::VisitDirectories { .. }
+        | ShardQuery::VisitSnapshotDirectories { .. }
         | ShardQuery::VisitFiles { .. }
         | ShardQuery::VisitGarbage { .. }
         | ShardQuery::FilesOnService { .. }

@@ -1,5 +1,7 @@
 //! Fetching a part of an extent: executes the decisions of [`HedgedRead`].
 
+use std::borrow::Cow;
+
 use bytes::BytesMut;
 use eggs_cluster::Deadline;
 use eggs_proto::block::{BlockRefusal, BlockReply};
@@ -82,15 +84,18 @@ pub(super) async fn read_part(
     memory: BytesMut,
     deadline: Deadline,
 ) -> Result<ReadPages, ReadFailure> {
-    let source_quality = part
-        .blocks
-        .iter()
-        .map(|block| source_quality(inner, block))
-        .collect();
+    let mut blocks = Cow::from(part.blocks);
+    if let (1, Some(first)) = (part.layout.scheme.data, part.blocks.first()) {
+        // All blocks are copies. Each client begins with another one.
+        let preferred = inner.preferred_replica(first.block.0) % blocks.len();
+        blocks.to_mut().rotate_left(preferred);
+    }
+    let quality = |block| source_quality(inner, block);
+    let source_quality = blocks.iter().map(quality).collect();
     let wants = wants(&part.layout, part.from, part.to);
     let hedged_read = HedgedRead::new(part.layout, wants, source_quality);
     let mut slots = ReadSlots::cut(part.layout, part.from, part.to, memory);
-    let asked = (part.place, part.blocks);
+    let asked = (part.place, &*blocks);
     let hedged_read = run(inner, asked, (hedged_read, &mut slots), deadline).await?;
     let may_have_moved = hedged_read.may_have_moved();
     let pages = assemble(hedged_read, slots)?;

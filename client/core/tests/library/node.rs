@@ -135,7 +135,7 @@ impl Node {
     fn registry(&self, request: &RegistryRequest) -> CallResult<RegistryReply> {
         let map = self.world.shards.map.lock().clone();
         match request {
-            RegistryRequest::Map { known } if *known == Some(map.epoch) => {
+            RegistryRequest::Map { known, .. } if *known == Some(map.epoch) => {
                 Ok(RegistryReply::Unchanged)
             }
             RegistryRequest::Map { .. } => Ok(RegistryReply::Map(map)),

@@ -99,6 +99,7 @@ const QUERIES: &[(&str, Sender)] = &[
     ("Snapshots", Library("namespace/snapshots.rs")),
     ("VisitTransients", COLLECTOR),
     ("VisitDirectories", COLLECTOR),
+    ("VisitSnapshotDirectories", COLLECTOR),
     ("VisitFiles", COLLECTOR),
     ("VisitGarbage", COLLECTOR),
     ("FilesOnService", Library("damage/search.rs")),

@@ -156,6 +156,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         // They concern the whole shard.
         Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
+        | Q::VisitSnapshotDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }

@@ -16,19 +16,21 @@ use crate::upgrade::{Admission, ProgramVersion, UpgradeStatus};
 use crate::work::{WorkKind, WorkProgress, WorkStatus};
 use crate::{
     BlockServiceId, ClientIdentity, ClusterMap, Epoch, FailureDomainId, FeatureLevel, GroupId,
-    InodeId, IssuedIdentity, NodeId, QuotaLimits, RequestId, Scheme, ServiceKey, ServiceState,
-    StorageClass, Time, UnexpectedReply,
+    InodeId, IssuedIdentity, MapChanges, NodeId, QuotaLimits, RequestId, Scheme, ServiceKey,
+    ServiceState, StorageClass, Time, UnexpectedReply,
 };
 
 /// A request to an `eggsshuckle` process. Any replica answers queries; the leader takes changes.
 /// `registry/server/src/permissions.rs` says which servers may send which.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RegistryRequest {
-    /// The cluster map, unless the caller has this epoch already. Linearizable. → `Map` or
-    /// `Unchanged`
+    /// What the caller lacks of the cluster map. Linearizable, on any replica. → `Unchanged`,
+    /// `MapChanges`, or `Map` if the caller has none or a very old one
     Map {
         /// The epoch the caller has.
         known: Option<Epoch>,
+        /// The version of its fill levels, if it wants newer ones.
+        known_fills: Option<Epoch>,
     },
     /// Servers only: keys of the block services. → `Keys`
     Keys,
@@ -599,15 +601,20 @@ pub enum RegistryReply {
     Heard {
         /// The current epoch of the cluster map.
         epoch: Epoch,
+        /// The current version of its fill levels.
+        fill_epoch: Epoch,
         /// The date of the cluster.
         date: Time,
     },
+    /// What has changed in the cluster map.
+    MapChanges(MapChanges),
 }
 
 variants! {
     RegistryReply, UnexpectedReply = UnexpectedReply;
     Done
     Keys(Vec<(BlockServiceId, ServiceKey)>)
+    Map(ClusterMap)
     Health(HealthReport)
     Members(Vec<GroupMembers>)
     Disks(Vec<DiskCondition>)
@@ -628,17 +635,4 @@ variants! {
     Position(Option<StorePosition>)
     Verdicts(ClaimVerdicts)
     Reviews(Vec<DiskReview>)
-}
-
-/// A newer map than the caller has.
-impl TryFrom<RegistryReply> for Option<ClusterMap> {
-    type Error = UnexpectedReply;
-
-    fn try_from(reply: RegistryReply) -> Result<Self, UnexpectedReply> {
-        match reply {
-            RegistryReply::Map(map) => Ok(Some(map)),
-            RegistryReply::Unchanged => Ok(None),
-            _other => Err(UnexpectedReply),
-        }
-    }
 }

@@ -415,7 +415,7 @@ fn registry() {
             Dashboard,
         ],
         [
-            RegistryRequest::Map { known: Some(Epoch(1)) },
+            RegistryRequest::Map { known: Some(Epoch(1)), known_fills: None },
             RegistryRequest::Keys,
             RegistryRequest::RegisterNode {
                 id: ID, node, address: address.clone(), groups, services: vec![registration],
@@ -581,7 +581,7 @@ fn registry() {
             LastKnown, LostProcesses,
             Data,
             Clock,
-            Grant, Grants, Heard,
+            Grant, Grants, Heard, MapChanges,
         ],
         [
             RegistryReply::Done,
@@ -612,7 +612,8 @@ fn registry() {
             },
             RegistryReply::Grant(crate::dashboard::grant()),
             RegistryReply::Grants(vec![crate::dashboard::grant()]),
-            RegistryReply::Heard { epoch: eggs_proto::Epoch(1), date: eggs_proto::Time(2) },
+            RegistryReply::Heard { epoch: Epoch(1), fill_epoch: Epoch(3), date: eggs_proto::Time(2) },
+            RegistryReply::MapChanges(eggs_proto::MapChanges { epoch: Epoch(1), fill_epoch: Some(Epoch(2)), quotas: Some(Vec::new()), ..Default::default() }),
         ],
         expect![[r#"
             Done 00

@@ -40,7 +40,7 @@ fn shard_queries() {
             Lookup, Stat, List, ReadLink, Extents, Directory, Snapshots, VisitTransients,
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
             Audit, Tree, AuditTrees, DirectoryAtLevel, TestLock,
-            Owners, ListSorted,
+            Owners, ListSorted, VisitSnapshotDirectories,
         ],
         [
             ShardQuery::Lookup { dir: DIR, name: name() },
@@ -73,6 +73,7 @@ fn shard_queries() {
                 xattr: xattr_name(),
                 limit,
             }),
+            ShardQuery::VisitSnapshotDirectories { after, limit },
         ],
         expect![[r#"
             Lookup 008184808080808004016e

@@ -85,6 +85,7 @@ fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
         | Q::Directory { .. }
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
+        | Q::VisitSnapshotDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::FilesOnService { .. }

@@ -69,7 +69,7 @@ impl Handler for FakeRegistry {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
         let answer: CallResult<RegistryReply> = match decode(&request.body) {
             _ if request.kind == MessageKind::Authority => Err(CallError::NotHosted),
-            Ok(RegistryRequest::Map { known }) => {
+            Ok(RegistryRequest::Map { known, .. }) => {
                 let mut served = self.map.lock();
                 if known == Some(served.map.epoch) {
                     served.known_to.insert(peer.address);
@@ -195,6 +195,7 @@ impl Cluster {
             _ => &self.cdcs,
         };
         ServerConfig {
+            connections_max: None,
             id,
             dir: self.dir.path().join(node.to_string()),
             listen: peers[&id],
@@ -376,6 +377,7 @@ fn map(shards: &BTreeMap<u32, SocketAddr>, cdcs: &BTreeMap<u32, SocketAddr>) -> 
         groups,
         quotas: Vec::new(),
         level: FeatureLevel::FIRST,
+        fill_epoch: eggs_proto::Epoch(0),
     }
 }
 

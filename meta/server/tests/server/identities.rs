@@ -308,6 +308,7 @@ async fn whole_shards(c: &mut Cluster, dir: InodeId) {
         Q::Usage,
         Q::VisitFiles { after, limit },
         Q::VisitDirectories { after, limit },
+        Q::VisitSnapshotDirectories { after, limit },
         Q::VisitTransients { after: None, limit },
         Q::VisitGarbage { after: None, limit },
         Q::Audit { after: None, limit },

@@ -292,6 +292,7 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::Usage
         | Q::VisitTransients { .. }
         | Q::VisitDirectories { .. }
+        | Q::VisitSnapshotDirectories { .. }
         | Q::VisitFiles { .. }
         | Q::VisitGarbage { .. }
         | Q::Owners { .. }

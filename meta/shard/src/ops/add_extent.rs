@@ -33,7 +33,7 @@ impl Operation for AddExtent {
             Some((offset, proofs)) => Some(verify(read, context, self.file, *offset, proofs)?),
             None => None,
         };
-        let sticky = services_of(read, self.file)?;
+        let sticky = services_of(read, self.file, self.offset)?;
         let (class, services) = choose(context, &self.extent, &sticky)?;
         Ok(ChosenServices {
             class,
@@ -273,6 +273,37 @@ mod tests {
             panic!("refused");
         };
         assert_eq!(services(&third).intersection(&first).count(), 4);
+    }
+
+    #[test]
+    fn a_large_file_spreads_evenly_over_all_disks() {
+        const SIZE: u64 = 20 << 20;
+        let mut bench = Bench::new();
+        bench.map = map_of(128);
+        let (file, scheme) = (
+            bench.create_transient(),
+            eggs_proto::Scheme {
+                data: 10,
+                parity: 4,
+            },
+        );
+        let mut read = std::collections::BTreeMap::new();
+        for number in 0..1000 {
+            let mut request = extent_request(file, number * SIZE);
+            request.extent.size = SIZE;
+            request.extent.layout = ExtentLayout::for_size(SIZE, scheme, 1 << 20);
+            request.extent.checksums = vec![Checksum(1); scheme.blocks()];
+            let command = bench.prepare(PeerRole::Client, request.into()).unwrap();
+            let Ok(ShardReply::Placed(placed)) = bench.apply(&command, 1000 + number) else {
+                panic!("refused");
+            };
+            // Readers fetch only the data blocks.
+            for block in &placed[..10] {
+                *read.entry(block.facts.service).or_insert(0) += 1;
+            }
+        }
+        let (busiest, mean) = (read.values().max().unwrap(), 1000 * 10 / 128);
+        assert!(*busiest <= 2 * mean, "{busiest} blocks, {mean} on average");
     }
 
     #[test]

@@ -58,7 +58,7 @@ impl Operation for BeginHeal {
             exclude: self.exclude.clone(),
         };
         // A disk that returned a damaged block may take its successor, but is not preferred.
-        let mut sticky = services_of(read, target.file)?;
+        let mut sticky = services_of(read, target.file, target.offset)?;
         sticky.retain(|service| {
             blocks_at(&blocks, &target.indexes).all(|block| block.service != *service)
         });

@@ -54,7 +54,7 @@ impl Operation for ReplaceBlocks {
         };
         Ok(ReplacementServices {
             seen: blocks.iter().map(|block| block.block).collect(),
-            services: places.choose(context, &services_of(read, self.file)?),
+            services: places.choose(context, &services_of(read, self.file, self.offset)?),
         })
     }
 

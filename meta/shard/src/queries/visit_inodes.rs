@@ -32,6 +32,31 @@ pub(crate) fn directories(read: StateReader<'_>, after: Option<InodeId>, limit: 
     fill(read, page, from, Some(end))
 }
 
+/// Lists the directories that have snapshots. It seeks from one to the next in their table.
+pub(crate) fn with_snapshots(
+    read: StateReader<'_>,
+    mut after: Option<InodeId>,
+    limit: u32,
+) -> OpReply {
+    let mut page = ReplyPage::new(limit);
+    loop {
+        let from = after.take().map_or(0, |last| last.get().saturating_add(1));
+        let range = KeyRange::from(keys::SNAPSHOTS, from.to_be_bytes().to_vec());
+        visit(read.store, &range, |key, _| {
+            after = Some(keys::parse_inode(
+                key.get(..size_of::<u64>()).unwrap_or(key),
+            )?);
+            Ok::<_, OpError>(std::ops::ControlFlow::Break(()))
+        })?;
+        if after.is_none_or(|dir| page.add(dir, ENTRY_BYTES).is_break()) {
+            return Ok(ShardReply::Inodes {
+                inodes: page.entries,
+                more: page.more,
+            });
+        }
+    }
+}
+
 pub(crate) fn files(read: StateReader<'_>, after: Option<InodeId>, limit: u32) -> OpReply {
     let begin = keys::inode(first(InodeKind::File)).to_vec();
     let from = match after {

@@ -40,6 +40,7 @@ pub(super) fn operator_routes(web: Arc<HttpContext>, console: Arc<Console>) -> R
     Router::new()
         .route(&format!("{PREFIX}clients"), get(clients))
         .route(&format!("{PREFIX}events"), get(detailed_events))
+        .route_layer(axum::middleware::from_fn(super::leave_raft_thread))
         .with_state((web, console))
 }
 
@@ -50,7 +51,7 @@ fn answer<T: IntoResponse>(
 ) -> Response {
     let shown = web.look_further(|store, seen| {
         let inventory = HostInventory::read(store)?;
-        show(store, seen, &HostFleet::new(&seen.view, &inventory))
+        show(store, seen, &HostFleet::new(&seen.shared.view, &inventory))
     });
     shown.map_or_else(|fault| unreadable(&fault), IntoResponse::into_response)
 }

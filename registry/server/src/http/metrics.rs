@@ -35,23 +35,30 @@ eggs_obs::metric_table! {
 impl RegistryMetrics {
     /// Sets all gauges.
     pub(crate) fn show(&self, seen: &AppliedState) {
-        let map = &seen.view.map;
+        let map = &seen.shared.view.map;
         self.epoch.set(signed(map.epoch.0));
         self.age.set(seen.age.as_secs_f64());
-        self.backup_age.set(seen.view.backup_age_ms as f64 / 1000.0);
+        self.backup_age
+            .set(seen.shared.view.backup_age_ms as f64 / 1000.0);
         self.is_leader.set(i64::from(seen.is_leader));
         self.show_health(seen);
-        self.show_data(&seen.view.data.status);
+        self.show_data(&seen.shared.view.data.status);
         self.show_groups(seen);
-        let up = seen.view.nodes.iter().filter(|node| !node.down).count();
-        let by_state = [("up", up), ("down", seen.view.nodes.len() - up)];
+        let up = seen
+            .shared
+            .view
+            .nodes
+            .iter()
+            .filter(|node| !node.down)
+            .count();
+        let by_state = [("up", up), ("down", seen.shared.view.nodes.len() - up)];
         for (state, count) in by_state {
             self.nodes
                 .get_or_create(&[("state", state)])
                 .set(signed(count as u64));
         }
         self.show_totals(&ClusterTotals::of(map));
-        let services = seen.view.services.iter();
+        let services = seen.shared.view.services.iter();
         let slow = services.filter(|condition| condition.latency.found_slow);
         self.slow.set(signed(slow.count() as u64));
     }
@@ -98,9 +105,9 @@ impl RegistryMetrics {
         ]
         .map(|condition| (condition, 0))
         .into();
-        for info in &seen.view.map.groups {
+        for info in &seen.shared.view.map.groups {
             *counts
-                .entry(GroupCondition::of(&seen.view, info))
+                .entry(GroupCondition::of(&seen.shared.view, info))
                 .or_default() += 1;
         }
         for (condition, count) in counts {

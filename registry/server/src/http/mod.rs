@@ -94,7 +94,15 @@ fn status_routes(web: Arc<HttpContext>) -> Router {
         .route("/metrics", get(show_metrics))
         .route("/health/cluster", get(cluster))
         .merge(dashboard::status_routes())
+        .route_layer(middleware::from_fn(leave_raft_thread))
         .with_state(web)
+}
+
+/// Runs a handler on a blocking thread, because it reads and formats the whole state.
+async fn leave_raft_thread(request: axum::extract::Request, next: middleware::Next) -> Response {
+    let runtime = tokio::runtime::Handle::current();
+    let answered = tokio::task::spawn_blocking(move || runtime.block_on(next.run(request)));
+    answered.await.unwrap_or_else(|error| unreadable(&error))
 }
 
 /// Adds the health probes, which need neither TLS nor a token.
@@ -110,19 +118,24 @@ fn router(web: Arc<HttpContext>, pages: Router) -> Router {
 
 async fn status(State(web): State<Arc<HttpContext>>) -> Response {
     json(&web, StatusCode::OK, |seen| {
-        serde_json::to_vec(&seen.status())
+        let cached = &seen.shared.status_page;
+        if let Some(page) = cached.get() {
+            return Ok(page.clone());
+        }
+        let page = serde_json::to_vec(&seen.status())?;
+        Ok(cached.get_or_init(|| page.into()).clone())
     })
 }
 
 async fn map(State(web): State<Arc<HttpContext>>) -> Response {
     json(&web, StatusCode::OK, |seen| {
-        serde_json::to_vec(&MapJson::new(&seen.view.map))
+        serde_json::to_vec(&MapJson::new(&seen.shared.view.map))
     })
 }
 
 async fn targets(State(web): State<Arc<HttpContext>>) -> Response {
     json(&web, StatusCode::OK, |seen| {
-        serde_json::to_vec(&ScrapeTarget::all(&seen.cluster_name, &seen.view))
+        serde_json::to_vec(&ScrapeTarget::all(&seen.cluster_name, &seen.shared.view))
     })
 }
 
@@ -161,10 +174,10 @@ fn state_of_process(state: Result<(), String>) -> Response {
     }
 }
 
-fn json(
+fn json<T: IntoResponse>(
     web: &HttpContext,
     status: StatusCode,
-    write: impl FnOnce(&AppliedState) -> serde_json::Result<Vec<u8>>,
+    write: impl FnOnce(&AppliedState) -> serde_json::Result<T>,
 ) -> Response {
     let seen = match web.look() {
         Ok(seen) => seen,

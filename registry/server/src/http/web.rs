@@ -45,17 +45,20 @@ impl HttpContext {
         self.samples.to_json(range)
     }
 
-    /// Reads the state that this replica has applied.
+    /// Reads the state that this replica has applied. It blocks.
     pub(super) fn look(&self) -> Result<AppliedState, Fault> {
         let group = &self.replica.group;
-        let view = group.read_local(|store| self.replica.view(store))?;
+        let shared = self.replica.shared_view()?;
         Ok(AppliedState {
             cluster_name: self.replica.cluster_name.clone(),
             node: self.replica.node,
             leader: group.leader(),
             is_leader: group.is_leader(),
-            age: self.replica.state_age.note(view.map.time, Instant::now()),
-            view,
+            age: self
+                .replica
+                .state_age
+                .note(shared.view.map.time, Instant::now()),
+            shared,
         })
     }
 

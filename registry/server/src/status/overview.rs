@@ -93,13 +93,13 @@ impl OverviewJson {
         Ok(Self {
             served: seen.served_by(),
             health: seen.health_json(),
-            totals: TotalsJson::new(&ClusterTotals::of(&seen.view.map)),
+            totals: TotalsJson::new(&ClusterTotals::of(&seen.shared.view.map)),
             host_states: fleet.count_hosts(),
             hosts: fleet.first_hosts(ROWS),
-            groups: seen.view.map.groups.len(),
-            groups_served: count_served(&seen.view),
+            groups: seen.shared.view.map.groups.len(),
+            groups_served: count_served(&seen.shared.view),
             clients: activity.map(|activity| activity.clients_total),
-            data: DataJson::new(&seen.view),
+            data: DataJson::new(&seen.shared.view),
             events: EventPage::read(store, fleet, latest, None)?.rows,
         })
     }

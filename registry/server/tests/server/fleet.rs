@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use eggs_cluster::{ClusterClient, program_version};
 use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
-use eggs_proto::registry::{RegistryRequest, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{RegistryReply, RegistryRequest, ServiceRegistration, ServiceReport};
 use eggs_proto::sign_in::DashboardRole;
 use eggs_proto::{BlockServiceId, NodeId, ProcessRole, RequestId, ServiceState, StorageClass};
 use serde_json::Value;
@@ -201,5 +201,66 @@ async fn only_operators_see_clients_and_commands(replicas: &Replicas) {
         assert_eq!((visitor.status, user.status), (401, 403));
         let operator = get_as(DashboardRole::Operator, replicas, path).await;
         assert!(operator.body.contains(part), "{}", operator.body);
+    }
+}
+
+#[tokio::test]
+async fn a_change_costs_each_peer_a_few_bytes_and_fill_levels_reach_only_those_who_ask() {
+    let replicas = Replicas::start(3).await;
+    let client = replicas.client();
+    for host in 0..HOSTS + 1 {
+        add_host(&client, host).await;
+    }
+    let changed = disk(7, 3);
+    let ask = async |known, known_fills| {
+        let request = RegistryRequest::Map { known, known_fills };
+        client
+            .registry::<RegistryReply>(&request, PATIENCE)
+            .await
+            .unwrap()
+    };
+    let state = ServiceState::NoWrite;
+    client.refresh(PATIENCE).await.unwrap();
+    let id = client.next_request_id();
+    let set = RegistryRequest::SetServiceState {
+        id,
+        service: changed,
+        state,
+    };
+    client.registry::<()>(&set, PATIENCE).await.unwrap();
+    client.refresh(PATIENCE).await.unwrap();
+    assert_eq!(client.map().service(changed).unwrap().state, state);
+    assert_eq!(client.map().services.len(), 1020);
+
+    // Disks become stale meanwhile, because these hosts send no further heartbeats.
+    let deadline = Instant::now() + PATIENCE;
+    for percent in (20..90).step_by(2).cycle() {
+        let before = client.fetch_map(PATIENCE).await.unwrap();
+        let mut filled = ServiceReport {
+            service: changed,
+            ..report(7, StorageClass::Hdd)
+        };
+        filled.available_bytes = filled.capacity_bytes / 100 * percent;
+        let node = NodeId::new(ProcessRole::Blocks, 7);
+        client
+            .heartbeat(node, vec![], vec![filled], PATIENCE)
+            .await
+            .unwrap();
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        if let RegistryReply::MapChanges(changes) =
+            ask(Some(before.epoch), Some(before.fill_epoch)).await
+            && ask(Some(before.epoch), None).await == RegistryReply::Unchanged
+        {
+            assert_eq!(
+                Vec::from_iter(changes.services.iter().map(|it| it.service)),
+                [changed]
+            );
+            assert!(eggs_proto::encode(&changes).len() < 100);
+            return;
+        }
+        assert!(
+            Instant::now() < deadline,
+            "the fill level is never the only change"
+        );
     }
 }

@@ -59,7 +59,7 @@ async fn bind(client: &ClusterClient, replicas: &Replicas, id: u32) {
 async fn a_replica_whose_directory_is_gone_is_refused_and_replaced() {
     let mut replicas = Replicas::start(3).await;
     let client = replicas.client();
-    client.fetch_map(None, PATIENCE).await.unwrap();
+    client.fetch_map(PATIENCE).await.unwrap();
     bind(&client, &replicas, 1).await;
     replicas.stop_one(1).await;
     let lost = replicas.config(1);
@@ -89,7 +89,7 @@ async fn a_replica_whose_directory_is_gone_is_refused_and_replaced() {
     let task = tokio::spawn(registry.run(stop.clone()));
     let rpc = Client::new(test_cluster::operator(), "test", ClientLimits::default());
     until("it is on the map", async || {
-        let map = client.fetch_map(None, CALL).await.ok().flatten();
+        let map = client.fetch_map(CALL).await.ok();
         map.is_some_and(|map| map.node(shuckle(3)).is_some())
     })
     .await;
@@ -101,7 +101,7 @@ async fn a_replica_whose_directory_is_gone_is_refused_and_replaced() {
     };
     until("it votes", async || step(&replicas, &rpc, promote).await).await;
     until("the map says so", async || {
-        let map = client.fetch_map(None, CALL).await.ok().flatten();
+        let map = client.fetch_map(CALL).await.ok();
         map.is_some_and(|map| map.groups[257].replicas == [shuckle(0), shuckle(2), shuckle(3)])
     })
     .await;
@@ -128,7 +128,7 @@ fn fills_empty(replicas: &Replicas, id: u32) -> Config {
 async fn members_become(client: &ClusterClient, members: &[NodeId]) {
     let what = format!("the members are {members:?}");
     until(&what, async || {
-        let map = client.fetch_map(None, CALL).await.ok().flatten();
+        let map = client.fetch_map(CALL).await.ok();
         map.is_some_and(|map| map.groups[257].replicas == members)
     })
     .await;
@@ -155,7 +155,7 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
         let claim = client.claim(shuckle(id), 1, PATIENCE).await;
         assert!(!claim.unwrap(), "nobody acts under the old name again");
         let retired = async || {
-            let map = client.fetch_map(None, CALL).await.ok().flatten();
+            let map = client.fetch_map(CALL).await.ok();
             map.is_some_and(|map| map.node(shuckle(id)).is_none() && map.node(heir).is_some())
         };
         until("the old one has retired", retired).await;
@@ -261,7 +261,7 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_registry_without_all_its_directories_is_not_founded_again() {
     let mut replicas = Replicas::start(3).await;
-    replicas.client().fetch_map(None, PATIENCE).await.unwrap();
+    replicas.client().fetch_map(PATIENCE).await.unwrap();
     for id in 0..3 {
         replicas.stop_one(id).await;
         std::fs::remove_dir_all(replicas.config(id).dir).unwrap();

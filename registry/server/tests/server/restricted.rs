@@ -263,7 +263,7 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
     }
     let issued = issue(&replicas, 200, RenewalRule::ByOperator).await;
     let thief = replicas.client_as(credentials(&issued));
-    let map = thief.fetch_map(None, CALL).await.unwrap().unwrap();
+    let map = thief.fetch_map(CALL).await.unwrap();
     let quotas: Vec<InodeId> = map.quotas.iter().map(|quota| quota.dir).collect();
     assert_eq!(quotas, [ROOT], "quotas of others are hidden");
     let kinds: BTreeSet<&str> = forbidden().iter().map(RegistryRequest::kind).collect();
@@ -275,7 +275,7 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
         let denied = matches!(&answer, Err(GroupError::Refused(Refusal::Denied(_))));
         assert!(denied, "{request:?}: {answer:?}");
     }
-    let after = server.fetch_map(None, CALL).await.unwrap().unwrap();
+    let after = server.fetch_map(CALL).await.unwrap();
     assert_eq!(after.quotas.len(), 2);
     replicas.stop().await;
 }
@@ -315,7 +315,7 @@ async fn a_client_renews_its_credential_until_it_is_revoked() {
     for known in [&old, &new] {
         let client = replicas.client_as(credentials(known));
         let began = Instant::now();
-        let refused = client.fetch_map(None, PATIENCE).await;
+        let refused = client.fetch_map(PATIENCE).await;
         let is_revoked = matches!(&refused, Err(GroupError::Unauthorized { cause }) if cause.contains("revoked"));
         assert!(is_revoked, "{refused:?}");
         assert!(began.elapsed() < PATIENCE);
@@ -338,7 +338,7 @@ async fn pages_tell_a_restricted_client_no_more_than_others() {
     };
     server.registry::<()>(&set, CALL).await.unwrap();
     let issued = issue(&replicas, 2, RenewalRule::ByOperator).await;
-    let epoch = server.fetch_map(None, CALL).await.unwrap().unwrap().epoch;
+    let epoch = server.fetch_map(CALL).await.unwrap().epoch;
 
     let address = replicas.http(0);
     let began = Instant::now();

@@ -48,7 +48,7 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
                 let told = client.pace(*node, vec![pace(node.index(), us)], CALL).await;
                 told.unwrap();
             }
-            let map = client.fetch_map(None, CALL).await.unwrap().unwrap();
+            let map = client.fetch_map(CALL).await.unwrap();
             if map.service(slow).unwrap().state == wanted {
                 return map.epoch;
             }

@@ -34,10 +34,10 @@ async fn the_cluster_is_known_whoever_leads() {
         .parse()
         .unwrap();
     let client = replicas.client();
-    let before = client.fetch_map(None, CALL).await.unwrap().unwrap();
+    let before = client.fetch_map(CALL).await.unwrap();
 
     replicas.stop_one(leader).await;
-    let after = client.fetch_map(None, PATIENCE).await.unwrap().unwrap();
+    let after = client.fetch_map(PATIENCE).await.unwrap();
     assert!(after.epoch >= before.epoch);
     assert_eq!(after.services.len(), before.services.len());
     let follower = (0..3).find(|id| *id != leader).unwrap();
@@ -58,7 +58,7 @@ async fn the_cluster_is_known_whoever_leads() {
 
     replicas.start_one(leader).await;
     replicas.status_when(leader, "it is back", complete).await;
-    let map = client.fetch_map(None, CALL).await.unwrap().unwrap();
+    let map = client.fetch_map(CALL).await.unwrap();
     assert_eq!(
         map.node(NodeId::new(ProcessRole::Registry, leader))
             .unwrap()

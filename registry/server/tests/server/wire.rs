@@ -24,7 +24,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     let hdd = disk(3, StorageClass::Hdd);
     let beat = || client.heartbeat(member.node, vec![], condition.services.clone(), CALL);
     let state = async || {
-        let map = client.fetch_map(None, CALL).await.unwrap().unwrap();
+        let map = client.fetch_map(CALL).await.unwrap();
         map.service(hdd)
             .map(|info| (info.state, info.capacity_bytes, map.epoch))
     };
@@ -57,8 +57,17 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     let (now, capacity, epoch) = state().await.unwrap();
     assert_eq!((now, capacity), (ServiceState::Active, 8_000_000_000_000));
     assert_eq!(
-        client.fetch_map(Some(epoch), CALL).await.unwrap(),
-        None,
+        client
+            .registry::<eggs_proto::registry::RegistryReply>(
+                &eggs_proto::registry::RegistryRequest::Map {
+                    known: Some(epoch),
+                    known_fills: None
+                },
+                CALL
+            )
+            .await
+            .unwrap(),
+        eggs_proto::registry::RegistryReply::Unchanged,
         "unchanged"
     );
 
@@ -105,7 +114,7 @@ async fn clients_see_the_map_and_never_a_key() {
     assert_eq!(refusal(beat.await), Refusal::Forbidden);
     assert_eq!(refusal(client.keys(CALL).await), Refusal::Forbidden);
     assert_eq!(server.keys(CALL).await.unwrap().len(), 2);
-    let map = client.fetch_map(None, CALL).await.unwrap().unwrap();
+    let map = client.fetch_map(CALL).await.unwrap();
     assert_eq!(map.services.len(), 2);
 
     let hdd = disk(1, StorageClass::Hdd);
@@ -115,7 +124,7 @@ async fn clients_see_the_map_and_never_a_key() {
         .set_service_state(hdd, ServiceState::NoWrite, CALL)
         .await
         .unwrap();
-    let map = client.fetch_map(None, CALL).await.unwrap().unwrap();
+    let map = client.fetch_map(CALL).await.unwrap();
     assert_eq!(map.service(hdd).unwrap().state, ServiceState::NoWrite);
     let nonsense = server.set_service_state(hdd, ServiceState::Stale, CALL);
     assert!(matches!(refusal(nonsense.await), Refusal::Invalid(_)));
@@ -142,15 +151,11 @@ async fn the_registry_registers_itself_and_remembers() {
         .register(member.node, member.address, vec![], member.services, CALL)
         .await
         .unwrap();
-    let before = client.fetch_map(None, CALL).await.unwrap().unwrap();
+    let before = client.fetch_map(CALL).await.unwrap();
     assert!(before.node(own).is_some());
     replicas.stop_one(0).await;
     replicas.start_one(0).await;
-    let after = client
-        .fetch_map(None, support::PATIENCE)
-        .await
-        .unwrap()
-        .unwrap();
+    let after = client.fetch_map(support::PATIENCE).await.unwrap();
     assert_eq!(after.services, before.services);
     assert!(after.epoch >= before.epoch);
     replicas.stop().await;

@@ -5,6 +5,7 @@ use eggs_proto::Refusal;
 use eggs_proto::settings::{ClusterSettings, RateLimits, SettingChange};
 
 use super::known_identity;
+use crate::map_log::MapEntry;
 use crate::record::SettingsRecord;
 use crate::tables::{self, SETTINGS};
 use crate::transaction::{CommandError, Transaction};
@@ -22,7 +23,7 @@ pub(crate) fn change_setting(
     let mut settings = settings(tx.store)?;
     settings.apply(change, tx.now, tx.cluster.observed_ms)?;
     tables::put(tx.store, SETTINGS, (), &SettingsRecord { settings });
-    tx.advance_epoch();
+    tx.advance_epoch(MapEntry::Rules);
     Ok(())
 }
 

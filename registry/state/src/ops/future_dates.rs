@@ -4,6 +4,7 @@ use eggs_machine::Fault;
 use eggs_proto::{CLOCK_SKEW_MS_MAX, Time};
 
 use crate::data::DataRecord;
+use crate::map_log::MapEntry;
 use crate::record::SettingsRecord;
 use crate::tables::{self, DATA, SCHEMES, SETTINGS};
 use crate::transaction::Transaction;
@@ -40,7 +41,7 @@ pub(super) fn repair_dates(tx: &mut Transaction<'_>, record: &mut DataRecord) ->
     if settings.last_backup > Some(now) {
         settings.last_backup = Some(now);
         tables::put(tx.store, SETTINGS, (), &SettingsRecord { settings });
-        tx.advance_epoch();
+        tx.advance_epoch(MapEntry::Rules);
     }
     Ok(())
 }

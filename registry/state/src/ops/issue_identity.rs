@@ -6,6 +6,7 @@ use eggs_proto::{
     Checksum, ClientIdentity, IDENTITIES_MAX, InvalidArgument, IssuedIdentity, Refusal, Time,
 };
 
+use crate::map_log::MapEntry;
 use crate::record::ClientIdentityRecord;
 use crate::tables::{self, CLIENT_IDENTITIES};
 use crate::transaction::{CommandError, Transaction};
@@ -84,7 +85,7 @@ pub(super) fn restore_identity(
     });
     record.issued.valid_from = record.issued.valid_from.max(valid_from);
     tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
-    tx.advance_epoch();
+    tx.advance_epoch(MapEntry::Rules);
     Ok(())
 }
 

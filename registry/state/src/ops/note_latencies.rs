@@ -6,6 +6,7 @@ use eggs_machine::Fault;
 use eggs_proto::{BlockServiceId, ServiceState};
 
 use crate::disk_latency::{DiskLatency, PeerLatencies};
+use crate::map_log::MapEntry;
 use crate::transaction::Transaction;
 use crate::{LatencyReport, SlowRules, redundancy_guard, schemes, services};
 
@@ -59,7 +60,7 @@ pub(crate) fn note_latencies(
             services::put(tx.store, *id, record);
         }
         if condition.effective() != *state {
-            tx.advance_epoch();
+            tx.advance_epoch(MapEntry::Service(*id));
         }
     }
     Ok(())

@@ -4,6 +4,7 @@ use eggs_proto::meta::GroupMembers;
 use eggs_proto::{InvalidArgument, Refusal};
 
 use super::register_node::role_of;
+use crate::map_log::MapEntry;
 use crate::record::{GroupRecord, MembersRecord};
 use crate::tables::{self, GROUPS, MEMBERS};
 use crate::transaction::{CommandError, Transaction};
@@ -37,7 +38,7 @@ pub(crate) fn note_members(
             let replicas = reported.voters;
             let record = GroupRecord { replicas, leader };
             tables::put(tx.store, GROUPS, reported.group, &record);
-            tx.advance_epoch();
+            tx.advance_epoch(MapEntry::Group(reported.group));
         }
     }
     Ok(())

@@ -4,6 +4,7 @@ use eggs_machine::Fault;
 use eggs_proto::upgrade::{Admission, ProgramVersion, VERSION_BYTES_MAX};
 use eggs_proto::{InvalidArgument, NodeId, ProcessRole, Refusal};
 
+use crate::map_log::MapEntry;
 use crate::record::{LevelRecord, ProgramRecord};
 use crate::tables::{self, LEVEL, PROGRAMS};
 use crate::transaction::{CommandError, Transaction};
@@ -45,7 +46,7 @@ fn begin_with(tx: &mut Transaction<'_>, first: &ProgramVersion) -> LevelRecord {
         version: first.version.clone(),
     };
     tables::put(tx.store, LEVEL, (), &record);
-    tx.advance_epoch();
+    tx.advance_epoch(MapEntry::Rules);
     record
 }
 

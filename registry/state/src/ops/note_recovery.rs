@@ -106,6 +106,7 @@ pub fn lost_processes(store: &dyn StoreRead) -> Result<Vec<LostProcess>, Fault> 
 pub(crate) fn skip_epochs(store: &mut dyn Store) -> Result<(), Fault> {
     let mut cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
     cluster.epoch = Epoch(cluster.epoch.0.saturating_add(EPOCHS_SKIPPED));
+    cluster.fill_epoch = Epoch(cluster.fill_epoch.0.saturating_add(EPOCHS_SKIPPED));
     tables::put(store, CLUSTER, (), &cluster);
-    Ok(())
+    crate::map_log::clear(store)
 }

@@ -9,6 +9,7 @@ use eggs_proto::{BlockServiceId, GroupId, NodeId, ServiceState};
 
 use crate::disk_latency::DiskLatency;
 use crate::fill_level::FillChange;
+use crate::map_log::MapEntry;
 use crate::record::{GroupRecord, NodeRecord, ServiceRecord};
 use crate::replicas::HandoverRecord;
 use crate::tables::{self, GROUPS, NODES};
@@ -84,7 +85,7 @@ fn note_leaders(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resul
             }
             record.leader = leader;
             tables::put(tx.store, GROUPS, group, &record);
-            tx.advance_epoch();
+            tx.advance_epoch(MapEntry::Group(group));
         }
     }
     Ok(())
@@ -128,7 +129,7 @@ fn note_services(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resu
             continue;
         };
         if before.get(&id) != Some(&record.condition.effective()) {
-            tx.advance_epoch();
+            tx.advance_epoch(MapEntry::Service(id));
         }
         services::put(tx.store, id, record);
         if latencies.get(&id) != Some(&record.condition.latency) {
@@ -170,6 +171,9 @@ fn note_report(tx: &mut Transaction<'_>, record: &mut ServiceRecord, report: &Se
     if change.matters() {
         record.published_bytes = record.available_bytes;
         record.published_capacity_bytes = record.capacity_bytes;
-        tx.advance_epoch();
+        tx.advance_fill_epoch(report.service);
+    }
+    if change.changes_level() {
+        tx.advance_epoch(MapEntry::Service(report.service));
     }
 }

@@ -6,6 +6,7 @@ use eggs_proto::upgrade::VERSION_BYTES_MAX;
 use eggs_proto::{FeatureLevel, InvalidArgument, NodeId, Refusal};
 
 use super::note_program::program_of;
+use crate::map_log::MapEntry;
 use crate::record::{LevelRecord, NodeRecord};
 use crate::tables::{self, LEVEL, NODES};
 use crate::transaction::{CommandError, Transaction};
@@ -29,6 +30,6 @@ pub(crate) fn raise_level(
         }
     }
     tables::put(tx.store, LEVEL, (), &LevelRecord { level, version });
-    tx.advance_epoch();
+    tx.advance_epoch(MapEntry::Rules);
     Ok(())
 }

@@ -7,6 +7,7 @@ use eggs_proto::{GroupId, InvalidArgument, NodeId, ProcessRole, Refusal};
 
 use super::note_program::check_program;
 use super::review_disk::{ReviewCause, begin_review};
+use crate::map_log::MapEntry;
 use crate::record::{
     GroupRecord, IdentityRecord, IdentityState, KeyRecord, MembersRecord, NodeRecord,
     ServiceRecord, SuccessorRecord,
@@ -114,9 +115,9 @@ fn register_process(
         }
         None => {
             tx.cluster.nodes += 1;
-            tx.advance_epoch();
+            tx.advance_epoch(MapEntry::Node(node));
         }
-        Some(known) if known.address != address => tx.advance_epoch(),
+        Some(known) if known.address != address => tx.advance_epoch(MapEntry::Node(node)),
         Some(_) => {}
     }
     let record = NodeRecord {
@@ -143,7 +144,7 @@ fn register_group(
     }
     let leader = known.leader.filter(|leader| replicas.contains(leader));
     tables::put(tx.store, GROUPS, group, &GroupRecord { replicas, leader });
-    tx.advance_epoch();
+    tx.advance_epoch(MapEntry::Group(group));
     Ok(())
 }
 
@@ -170,7 +171,7 @@ fn register_service(
         }
         None => {
             tx.cluster.services += 1;
-            tx.advance_epoch();
+            tx.advance_epoch(MapEntry::Service(new.service));
             fresh_service(tx, node, &new)
         }
     };
@@ -198,7 +199,7 @@ fn move_service(
     record.condition.stale = false;
     let moved = (known.node, known.domain, known.class) != (node, new.domain, new.class);
     if moved || known.condition.effective() != record.condition.effective() {
-        tx.advance_epoch();
+        tx.advance_epoch(MapEntry::Service(new.service));
     }
     record
 }

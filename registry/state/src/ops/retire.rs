@@ -3,6 +3,7 @@
 use eggs_proto::{GroupId, NodeId, Refusal};
 
 use super::note_recovery::forget_lost;
+use crate::map_log::MapEntry;
 use crate::record::{GroupRecord, IdentityRecord, IdentityState, NodeRecord};
 use crate::tables::{self, GROUPS, HOSTS, IDENTITIES, METRICS, NODES, PROGRAMS, SPACE};
 use crate::transaction::{CommandError, Transaction};
@@ -36,7 +37,7 @@ pub(super) fn retire_process(tx: &mut Transaction<'_>, node: NodeId) -> Result<(
         tables::remove(tx.store, HOSTS, node);
         tables::remove(tx.store, PROGRAMS, node);
         tx.cluster.nodes = tx.cluster.nodes.saturating_sub(1);
-        tx.advance_epoch();
+        tx.advance_epoch(MapEntry::Node(node));
     }
     let record = IdentityRecord {
         incarnation: identity.map_or(0, |identity| identity.incarnation),

@@ -8,6 +8,7 @@ use eggs_proto::location::{DiskReview, ReviewProgress};
 use eggs_proto::{BlockServiceId, InvalidArgument, Refusal, SHARD_COUNT, ShardId};
 use serde::{Deserialize, Serialize};
 
+use crate::map_log::MapEntry;
 use crate::tables::{self, REVIEWS};
 use crate::transaction::{CommandError, Transaction};
 
@@ -47,7 +48,7 @@ pub(super) fn begin_review(
         shards_left: ShardId::all().collect(),
     };
     tables::put(tx.store, REVIEWS, service, &ReviewRecord(review));
-    tx.advance_epoch(); // so that no later review has the same beginning
+    tx.advance_epoch(MapEntry::Rules); // so that no later review has the same beginning
     Ok(())
 }
 

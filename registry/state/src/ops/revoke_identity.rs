@@ -3,6 +3,7 @@
 use eggs_proto::Refusal;
 
 use super::issue_identity::{key_of, known};
+use crate::map_log::MapEntry;
 use crate::tables::{self, CLIENT_IDENTITIES};
 use crate::transaction::{CommandError, Transaction};
 
@@ -12,6 +13,6 @@ pub(crate) fn revoke_identity(tx: &mut Transaction<'_>, name: &str) -> Result<()
     let mut record = known(tx.store, name)?.ok_or(Refusal::NotFound)?;
     record.issued.valid_from = record.issued.identity.serial.saturating_add(1);
     tables::put(tx.store, CLIENT_IDENTITIES, key_of(name), &record);
-    tx.advance_epoch();
+    tx.advance_epoch(MapEntry::Rules);
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use eggs_proto::{InodeId, InvalidArgument, QUOTAS_MAX, QuotaLimits, Refusal};
 
+use crate::map_log::MapEntry;
 use crate::record::QuotaRecord;
 use crate::tables::{self, QUOTAS};
 use crate::transaction::{CommandError, Transaction};
@@ -31,6 +32,6 @@ pub(crate) fn set_quota(
         }
         None => tables::remove(tx.store, QUOTAS, dir),
     }
-    tx.advance_epoch();
+    tx.advance_epoch(MapEntry::Quotas);
     Ok(())
 }

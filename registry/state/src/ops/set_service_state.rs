@@ -2,6 +2,7 @@
 
 use eggs_proto::{BlockServiceId, InvalidArgument, Refusal, ServiceState};
 
+use crate::map_log::MapEntry;
 use crate::services;
 use crate::transaction::{CommandError, Transaction};
 
@@ -27,7 +28,7 @@ pub(crate) fn set_service_state(
         services::put_latency(tx.store, service, &record.condition.latency);
     }
     if record.condition.effective() != before {
-        tx.advance_epoch();
+        tx.advance_epoch(MapEntry::Service(service));
     }
     services::put(tx.store, service, &record);
     Ok(())

@@ -127,6 +127,7 @@ fn what_matters(map: &ClusterMap) -> ClusterMap {
     let mut map = map.clone();
     map.epoch = Default::default();
     map.time = Time(0);
+    map.fill_epoch = eggs_proto::Epoch(0);
     for node in &mut map.nodes {
         node.last_seen = Time(0);
         node.started = Time(0);
@@ -135,6 +136,7 @@ fn what_matters(map: &ClusterMap) -> ClusterMap {
         service.last_seen = Time(0);
         service.available_bytes =
             FillLevel::of(service.capacity_bytes, service.available_bytes) as u64;
+        service.capacity_bytes = 0;
         service.used_bytes = 0;
         service.blocks = 0;
     }
@@ -161,9 +163,20 @@ proptest! {
         let (mut store, mut replica) = (MemoryStore::default(), MemoryStore::default());
         let mut before = ClusterView::default();
         before.map.groups = ClusterView::read(&store).unwrap().map.groups;
-        for (now, body) in &commands {
+        // Peers that follow the map by its changes, each at its own pace.
+        let mut peers = [(1, true), (3, false), (7, true)].map(|pace| (pace, before.map.clone()));
+        for (step, (now, body)) in commands.iter().enumerate() {
             apply(&mut store, *now, body);
             let after = ClusterView::read(&store).unwrap();
+            for ((_, wants_fills), map) in peers.iter_mut().filter(|((pace, _), _)| step % pace == 0) {
+                let known_fills = wants_fills.then_some(map.fill_epoch);
+                map.apply(eggs_registry_state::map_changes(&store, map.epoch, known_fills).unwrap().unwrap());
+                prop_assert_eq!(what_matters(map), what_matters(&after.map));
+                for (known, real) in map.services.iter().zip(&after.map.services).filter(|_| *wants_fills) {
+                    let error = known.available_bytes.abs_diff(real.available_bytes);
+                    prop_assert!(error <= 2 * (known.capacity_bytes.max(real.capacity_bytes) / 100));
+                }
+            }
             prop_assert!(after.map.epoch >= before.map.epoch);
             if what_matters(&after.map) != what_matters(&before.map) {
                 prop_assert!(after.map.epoch > before.map.epoch, "a silent change");

@@ -174,4 +174,11 @@ pub enum ShardQuery {
     },
     /// A page of a directory in the order of names. → `Sorted`
     ListSorted(super::SortedListing),
+    /// Like `VisitDirectories`, only those with snapshots. The others cost nothing. → `Inodes`
+    VisitSnapshotDirectories {
+        /// The last one seen.
+        after: Option<InodeId>,
+        /// Most entries wanted.
+        limit: u32,
+    },
 }
