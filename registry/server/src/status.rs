@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
 use eggs_proto::{NodeId, ServiceState};
-use eggs_registry_state::{ClusterTotals, ClusterView};
+use eggs_registry_state::ClusterTotals;
 use serde::Serialize;
 
 use crate::remedies::ProcessManager;

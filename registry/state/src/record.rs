@@ -314,8 +314,9 @@ mod tests {
             stale_ms: 6,
             nodes: 7,
             services: 8,
+            fill_epoch: Epoch(9),
         };
-        check(&cluster, expect!["010102030405060708"]);
+        check(&cluster, expect!["01010203040506070809"]);
         let process = NodeRecord {
             address: "a".into(),
             disks_added: 9,

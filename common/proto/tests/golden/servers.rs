@@ -547,6 +547,7 @@ fn registry() {
             limits,
         }],
         level: FeatureLevel(2),
+        fill_epoch: Epoch(3),
     };
     let process = ProcessVersion {
         node,

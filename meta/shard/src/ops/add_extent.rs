@@ -299,7 +299,7 @@ mod tests {
             };
             // Readers fetch only the data blocks.
             for block in &placed[..10] {
-                *read.entry(block.facts.service).or_insert(0) += 1;
+                *read.entry(block.facts.service).or_insert(0_u32) += 1;
             }
         }
         let (busiest, mean) = (read.values().max().unwrap(), 1000 * 10 / 128);
