@@ -15,8 +15,9 @@
 #define EGGS_GROUP_REGISTRY 257
 #define EGGS_GROUPS_MAX 258
 #define EGGS_REPLICAS_MAX 16
-#define EGGS_NODES_MAX (1U << 16)
-#define EGGS_SERVICES_MAX (1U << 18)
+/* A map with more is only the first page, and this client does not fetch the others. */
+#define EGGS_NODES_MAX 19999U
+#define EGGS_SERVICES_MAX 99999U
 #define EGGS_ADDRESS_MAX 255
 
 #define EGGS_NOT_REFUSED 255

@@ -3,25 +3,35 @@
 //! **Invariant:** a round may stop anywhere. Blocks move with the steps of healing, so an extent
 //! keeps its redundancy. The next round finds the rest by the classes of their disks.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::shard::{AssignToHdd, ShardQuery};
-use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, Time};
+use eggs_proto::shard::{AssignToHdd, ChangeCounts, ShardQuery, Usage};
+use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, StorageClass, Time};
+use futures::{StreamExt as _, stream};
 
 use crate::control::WorkControl;
 use crate::heal::HealStats;
 use crate::healer::{ScrubCluster, extent_at, extents, files, is_outdated};
-use crate::planning::{AgeingStep, blocks_of};
+use crate::planning::{AgeingStep, SettledShard, blocks_of};
 use crate::position_file::PositionFile;
 
 /// Directories or files per query.
 const PAGE: u32 = 1024;
+/// Shards that are asked for their counters at the same time.
+const SHARDS_PARALLEL: usize = 16;
+/// A client uses the policies that it has cached for so long.
+const POLICY_DELAY: Duration = Duration::from_secs(2);
 /// A shorter round is simply repeated after a restart.
 const SAVE_AFTER: Duration = Duration::from_secs(10);
 
 const NO_ROOM: &str = "too few failure domains have hard disks with room: see `eggscli disk list`";
+
+/// The shards in which the last walk has left no old file on flash, each with the date at which its
+/// next file is due.
+pub(crate) type AgeingMemory = BTreeMap<ShardId, (SettledShard, Option<Time>)>;
 
 /// One walk through the directories of this collector's shards.
 pub(crate) struct AgeingRound<'a, H> {
@@ -31,8 +41,12 @@ pub(crate) struct AgeingRound<'a, H> {
     stats: HealStats,
     /// Bytes of extents that could not move.
     stuck: u64,
-    /// Time spent on moving blocks.
+    /// Time spent on moving blocks, and on waiting.
     moving: Duration,
+    /// When the next file of the current shard is due.
+    next_due: Option<Time>,
+    /// Whether the current shard needs another walk in any case.
+    is_unsettled: bool,
 }
 
 impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
@@ -44,12 +58,18 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             stats: HealStats::default(),
             stuck: 0,
             moving: Duration::ZERO,
+            next_due: None,
+            is_unsettled: false,
         }
     }
 
     /// Moves all files that are due, beginning with the shard at which the last round was stopped.
     /// Returns how long the search for them took.
-    pub(crate) async fn run(mut self, position: &PositionFile) -> Duration {
+    pub(crate) async fn run(
+        mut self,
+        position: &PositionFile,
+        memory: &mut AgeingMemory,
+    ) -> Duration {
         let (began, healer) = (Instant::now(), self.healer);
         let now = healer
             .current_map()
@@ -57,12 +77,37 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
             .unwrap_or_else(|_| healer.map())
             .time;
         let first = position.load();
+        let (usages, counts) = self.read_usages().await;
+        if counts.age_policies > 0 {
+            // A walk with older policies than these counts would settle a shard wrongly.
+            self.moving += POLICY_DELAY;
+            tokio::time::sleep(POLICY_DELAY).await;
+        }
+        let map = healer.map();
+        let flash = map
+            .services
+            .iter()
+            .filter(|it| it.class == StorageClass::Flash);
+        let flash_disks = flash.count();
         for shard in ShardId::all()
             .skip(first)
             .filter(|shard| healer.is_mine(*shard))
         {
+            let Some(usage) = usages.get(&shard).filter(|usage| usage.directories > 0) else {
+                continue;
+            };
+            let state = SettledShard::new(usage.changed, counts, flash_disks);
+            if !state.needs_walk(memory.get(&shard).copied(), now) {
+                continue;
+            }
+            memory.remove(&shard);
+            (self.next_due, self.is_unsettled) = (None, false);
+            let failures = self.stats.failures;
             let result = self.visit_shard(shard, now).await;
             self.note(shard, result);
+            if self.stats.failures == failures && !self.is_unsettled {
+                memory.insert(shard, (state, self.next_due));
+            }
             if began.elapsed() > SAVE_AFTER {
                 position.save(usize::from(shard.0) + 1);
             }
@@ -92,10 +137,31 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
         began.elapsed().saturating_sub(self.moving)
     }
 
+    /// The counters of the shards that answer, and the sum of their counts of changes.
+    async fn read_usages(&mut self) -> (BTreeMap<ShardId, Usage>, ChangeCounts) {
+        let client = self.client;
+        let ask = async |shard| (shard, client.shard_query(shard, ShardQuery::Usage).await);
+        let mut answers = stream::iter(ShardId::all())
+            .map(ask)
+            .buffer_unordered(SHARDS_PARALLEL);
+        let (mut usages, mut counts) = (BTreeMap::new(), ChangeCounts::default());
+        while let Some((shard, answer)) = answers.next().await {
+            let noted = answer.map(|usage: Usage| {
+                counts = counts.plus(usage.counts);
+                usages.insert(shard, usage);
+            });
+            self.note(shard, noted);
+        }
+        (usages, counts)
+    }
+
     /// One failure must not keep other files on flash.
     fn note(&mut self, place: impl Display, result: Result<(), ClientError>) {
         match result {
-            Ok(()) | Err(ClientError::Refused(Refusal::NotFound | Refusal::Changed)) => {}
+            Ok(()) => {}
+            Err(ClientError::Refused(Refusal::NotFound | Refusal::Changed)) => {
+                self.is_unsettled = true
+            }
             Err(error) => self.stats.fail(format!("{place}: {error}")),
         }
     }
@@ -117,13 +183,19 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     }
 
     async fn visit_directory(&mut self, dir: InodeId, now: Time) -> Result<(), ClientError> {
-        let age = self.client.policies(dir).await?.age;
+        let age = match self.client.policies(dir).await {
+            Err(error) if error.is_not_found() => return Ok(()),
+            policies => policies?.age,
+        };
         if age.hdd_after_ms.is_none() {
             return Ok(());
         }
         let mut after = None;
         loop {
-            let page = self.client.list_with_attributes(dir, after, PAGE).await?;
+            let page = match self.client.list_with_attributes(dir, after, PAGE).await {
+                Err(error) if error.is_not_found() => return Ok(()), // it was removed
+                page => page?,
+            };
             for file in page
                 .entries
                 .iter()
@@ -133,6 +205,8 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 if has_blocks && age.is_due(&file, now) {
                     let result = self.move_file(file.inode).await;
                     self.note(file.inode, result);
+                } else if has_blocks {
+                    self.next_due = self.next_due.into_iter().chain(age.due(&file)).min();
                 }
             }
             after = page.cursor().filter(|_| page.more);
@@ -167,7 +241,9 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     async fn move_extent(&mut self, file: InodeId, mut extent: Extent) -> Result<(), ClientError> {
         let offset = extent.offset;
         for _ in 0..=blocks_of(&extent).len() {
-            match AgeingStep::of(&self.healer.map(), &extent) {
+            let step = AgeingStep::of(&self.healer.map(), &extent);
+            self.is_unsettled |= step != AgeingStep::Done;
+            match step {
                 AgeingStep::Done => return Ok(()),
                 AgeingStep::NoRoom => {
                     self.stats.fail(format!("{file}: {NO_ROOM}"));

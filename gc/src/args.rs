@@ -41,7 +41,7 @@ pub struct Args {
     /// to six minutes
     #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub balance_every_s: u64,
-    /// Milliseconds between questions to block services for damage that readers met
+    /// Milliseconds between questions for the damage that block servers have reported
     #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u64).range(100..=3_600_000))]
     pub report_interval_ms: u64,
     /// MB of blocks per second to be read and verified; 0 for none [default: enough to verify

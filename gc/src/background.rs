@@ -1,21 +1,23 @@
 //! The background loops besides collection: they heal, balance and scrub.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use eggs_client::Client;
+use eggs_client::{Client, ClientError};
 use eggs_proto::damage::{DataNews, EXAMPLES_MAX};
+use eggs_proto::registry::RegistryRequest;
 use eggs_proto::{Feature, NodeId, ShardId};
+use futures::future::join_all;
 
 use crate::Args;
-use crate::ageing::AgeingRound;
+use crate::ageing::{AgeingMemory, AgeingRound};
 use crate::balance;
 use crate::census::Wakeups;
 use crate::control::WorkControl;
 use crate::heal;
 use crate::healer::{RemoteHealCluster, ScrubCluster as _};
 use crate::metrics::{GcMetrics, timestamp};
-use crate::planning::RecentAttempts;
+use crate::planning::{RecentAttempts, ServerProbes};
 use crate::position_file::PositionFile;
 use crate::reported;
 use crate::scrub::{ScrubPosition, ScrubStats, bytes_from, scrub_batch};
@@ -24,8 +26,6 @@ use crate::scrub::{ScrubPosition, ScrubStats, bytes_from, scrub_batch};
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The scrub adapts its rate to the stored bytes this often.
 const RATE_SCRUB_EVERY: Duration = Duration::from_secs(3600);
-/// A block server is unreachable after so long without an answer. A dead one is stale before that.
-const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
 /// After this time, the plan of a round of balancing is too old.
 const BALANCE_ROUND_MAX: Duration = Duration::from_secs(3600);
 
@@ -82,27 +82,43 @@ pub(crate) async fn heal_reported_loop(
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let interval = Duration::from_millis(args.report_interval_ms);
     let (began, mut attempts) = (Instant::now(), RecentAttempts::default());
-    let mut silent_since: BTreeMap<NodeId, Instant> = BTreeMap::new();
     loop {
         let asked = Instant::now();
-        let stats = reported::round(&healer, &mut attempts, began.elapsed()).await;
-        metrics.reported(&stats);
-        if stats.damaged > 0 {
-            wakeups.census.notify_one();
-            let (damaged, healed) = (stats.damaged, stats.healed.blocks);
-            let failure = stats.healed.failure.as_deref().unwrap_or("none");
-            tracing::info!(damaged, healed, failure, "looked at what readers reported");
+        let request = RegistryRequest::Damage { reporter: None };
+        match client.registry::<Vec<NodeId>>(request).await {
+            Ok(servers) => {
+                let stats =
+                    reported::round(&healer, &servers, &mut attempts, began.elapsed()).await;
+                metrics.reported(&stats);
+                if stats.damaged > 0 {
+                    wakeups.census.notify_one();
+                    let (damaged, healed) = (stats.damaged, stats.healed.blocks);
+                    let failure = stats.healed.failure.as_deref().unwrap_or("none");
+                    tracing::info!(damaged, healed, failure, "looked at what readers reported");
+                }
+            }
+            Err(error) => tracing::debug!(%error, "the servers with damage are unknown"),
         }
-        silent_since.retain(|node, _| stats.unreachable.contains(node));
-        let mut nodes = stats.unreachable;
-        nodes.retain(|node| {
-            let since = *silent_since.entry(*node).or_insert(asked);
-            asked.duration_since(since) >= UNREACHABLE_AFTER
-        });
-        report_unreachable(client, nodes).await;
-        // A round of a large cluster takes long. It gets an equal pause, so block servers are not
-        // asked all the time.
+        // A long round gets an equal pause, so block servers are not asked all the time.
         tokio::time::sleep(interval.max(asked.elapsed())).await;
+    }
+}
+
+/// Asks a few block servers in turn, and tells the registry of those that give no answers.
+pub(crate) async fn probe_loop(client: &Client, args: &Args, work: &WorkControl) {
+    let healer = &RemoteHealCluster::new(client, args.node(), work);
+    let (began, mut probes) = (Instant::now(), ServerProbes::default());
+    loop {
+        let asked = began.elapsed();
+        let chosen = probes.choose(&reported::one_service_of_each_process(&client.map()));
+        let ask = async |(node, service)| match healer.damaged(service).await {
+            Err(ClientError::Unreachable { .. } | ClientError::Deadline { .. }) => Some(node),
+            Ok(_) | Err(_) => None,
+        };
+        let silent = join_all(chosen.into_iter().map(ask)).await;
+        let unreachable = probes.note_silent(silent.into_iter().flatten(), asked);
+        report_unreachable(client, unreachable).await;
+        tokio::time::sleep(Duration::from_millis(args.report_interval_ms)).await;
     }
 }
 
@@ -132,13 +148,15 @@ pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl
         return;
     }
     let healer = RemoteHealCluster::new(client, args.node(), work);
+    let mut memory = AgeingMemory::default();
     loop {
         wait_to_move(args, work).await;
         if !client.map().level.permits(&Feature::AGEING) {
             continue;
         }
         let file = PositionFile::new(&args.dir, "ageing");
-        let searched = Box::pin(AgeingRound::new(client, &healer, work).run(&file)).await;
+        let searched =
+            Box::pin(AgeingRound::new(client, &healer, work).run(&file, &mut memory)).await;
         tokio::time::sleep((searched * AGEING_REST_FACTOR).min(AGEING_REST_MAX)).await;
     }
 }
@@ -165,14 +183,16 @@ pub(crate) async fn scrub_loop(
     metrics: &GcMetrics,
     wakeups: &Wakeups,
 ) {
-    if args.scrub_mb_per_s == Some(0) {
+    let every = Duration::from_secs_f64(args.scrub_every_h * 3600.0);
+    let period_ms = (args.scrub_mb_per_s != Some(0)).then_some(every.as_millis() as u64);
+    report_scrub(client, DataNews::ScrubPeriod(period_ms)).await;
+    if period_ms.is_none() {
         return;
     }
     let healer = RemoteHealCluster::new(client, args.node(), work);
     let file = PositionFile::new(&args.dir, "scrub");
     let mut position: ScrubPosition = file.load();
     metrics.scrub_finished.set(position.finished);
-    let every = Duration::from_secs_f64(args.scrub_every_h * 3600.0);
     let (mut began, mut rated) = (Instant::now(), None::<Instant>);
     work.left.set(bytes_from(&healer, position).await);
     loop {
@@ -195,11 +215,10 @@ pub(crate) async fn scrub_loop(
             tokio::time::sleep(RETRY_PAUSE).await;
         }
         let ended = ShardId::all().take(position.shard).skip(first);
-        report_scrubbed(
-            client,
-            ended.filter(|shard| healer.is_mine(*shard)).collect(),
-        )
-        .await;
+        let ended: Vec<_> = ended.filter(|shard| healer.is_mine(*shard)).collect();
+        if !ended.is_empty() {
+            report_scrub(client, DataNews::Scrubbed(ended)).await;
+        }
         if position.is_end() {
             position = ScrubPosition {
                 finished: timestamp(),
@@ -218,11 +237,9 @@ pub(crate) async fn scrub_loop(
     }
 }
 
-/// Tells the registry that the scrub has reached the end of these shards.
-async fn report_scrubbed(client: &Client, shards: Vec<ShardId>) {
-    while !shards.is_empty()
-        && let Err(error) = client.report_data(DataNews::Scrubbed(shards.clone())).await
-    {
+/// Tells the registry about the scrub, until it has accepted the news.
+async fn report_scrub(client: &Client, news: DataNews) {
+    while let Err(error) = client.report_data(news.clone()).await {
         tracing::debug!(%error, "the registry was not told of the scrub; trying again");
         tokio::time::sleep(RETRY_PAUSE).await;
     }

@@ -244,7 +244,12 @@ fn erased_blocks_of_replaced_content_are_no_damage() {
     });
     replace_and_erase(&cluster, file, 1);
     let mut attempts = RecentAttempts::default();
-    let stats = run(reported::round(&cluster, &mut attempts, Duration::ZERO));
+    let stats = run(reported::round(
+        &cluster,
+        &cluster.servers_with_damage(),
+        &mut attempts,
+        Duration::ZERO,
+    ));
     assert_eq!(cluster.checked.borrow().len(), 1);
     assert_eq!(stats, ReportStats::default());
 }

@@ -118,7 +118,7 @@ impl HealCluster for RemoteHealCluster<'_> {
     }
 
     async fn current_map(&self) -> Result<Arc<ClusterMap>, ClientError> {
-        self.client.reload_map().await
+        self.client.refresh_silences().await
     }
 
     fn repair_share(&self) -> RepairShare {

@@ -165,6 +165,7 @@ fn a_scrub_finds_damaged_blocks_and_has_them_made_again() {
 fn reported(cluster: &TestCluster, attempts: &mut RecentAttempts, at_s: u64) -> ReportStats {
     run(reported::round(
         cluster,
+        &cluster.servers_with_damage(),
         attempts,
         Duration::from_secs(at_s),
     ))

@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use eggs_client::ClientError;
-use eggs_proto::shard::Usage;
-use eggs_proto::{GroupId, SHARD_COUNT, ShardId};
+use eggs_proto::shard::{ChangeCounts, Usage};
+use eggs_proto::{Checksum, GroupId, SHARD_COUNT, ShardId, encode};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
-use crate::planning::{PassFacts, ShardMemory};
+use crate::planning::{InheritanceVersion, PassFacts, ShardMemory};
 use crate::shard_visit::{PassContext, usage, visit};
 use crate::stats::PassStats;
 
@@ -67,15 +67,36 @@ pub async fn run(cluster: &impl Cluster, memory: &mut PassMemory) -> PassResult 
     let changed = known
         .filter_map(|(usage, memory)| Some(memory.is_outdated(usage.as_ref()?)))
         .any(|outdated| outdated);
+    let mut counts = ChangeCounts::default();
+    for (usage, memory) in usages.iter().zip(&mut memory.shards) {
+        memory.counts = usage.map_or(memory.counts, |usage| usage.counts);
+        counts = counts.plus(memory.counts);
+    }
+    let locks = cluster.retention_locks().await;
+    let inheritance = InheritanceVersion {
+        rules: (counts.snapshot_policies).wrapping_add(Checksum::of_block(&encode(&locks)).0),
+        moves: counts.moves,
+    };
     let shared = PassContext {
         cluster,
-        directories: DirectoryCache::new(cluster.retention_locks().await),
+        inheritance,
+        directories: DirectoryCache::new(locks),
         down: Default::default(),
         cluster_changed: changed,
     };
     let shards = ShardId::all().zip(&usages).zip(&mut memory.shards);
     let visits = shards.filter_map(|((shard, usage), memory)| {
-        let usage = usage.as_ref().filter(|_| cluster.is_mine(shard))?;
+        let usage = usage.as_ref()?;
+        if !cluster.is_mine(shard) {
+            let (changed, counts) = (Some(usage.changed), usage.counts);
+            *memory = ShardMemory {
+                changed,
+                counts,
+                unfinished: true,
+                ..ShardMemory::default()
+            };
+            return None;
+        }
         Some(visit(&shared, shard, usage, memory))
     });
     let mut visits = stream::iter(visits).buffer_unordered(VISITS_PARALLEL);

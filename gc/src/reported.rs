@@ -3,7 +3,7 @@
 //! **Invariant:** a report is only a hint. The collector heals a block only if it belongs to a
 //! linked file or a draft on the reporting service, and if a further check finds it damaged.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::AddAssign;
 use std::time::Duration;
 
@@ -30,8 +30,6 @@ pub(crate) struct ReportStats {
     pub damaged: u64,
     /// Statistics of their healing.
     pub healed: HealStats,
-    /// The block servers that gave no answer.
-    pub unreachable: BTreeSet<NodeId>,
 }
 
 impl AddAssign for ReportStats {
@@ -41,26 +39,25 @@ impl AddAssign for ReportStats {
     }
 }
 
-/// Asks every block server once and heals the damage that is due. `now` is measured from any fixed
-/// moment.
+/// Asks the block servers that have reported damage for their lists, and heals what is due. `now`
+/// is measured from any fixed moment.
 pub(crate) async fn round(
     healer: &impl ScrubCluster,
+    servers: &[NodeId],
     attempts: &mut RecentAttempts,
     now: Duration,
 ) -> ReportStats {
-    let asked = one_service_of_each_process(&healer.map());
-    let mut answers = stream::iter(asked)
-        .map(|(node, service)| async move { (node, healer.damaged(service).await) })
+    let mut stats = ReportStats::default();
+    if servers.is_empty() {
+        return stats;
+    }
+    let services = one_service_of_each_process(&healer.map());
+    let mut answers = stream::iter(servers.iter().filter_map(|node| services.get(node)))
+        .map(|service| healer.damaged(*service))
         .buffer_unordered(ASKED_AT_ONCE);
-    let (mut stats, mut reported) = (ReportStats::default(), Vec::<DamagedBlock>::new());
-    while let Some((node, answer)) = answers.next().await {
-        match answer {
-            Ok(blocks) => reported.extend(blocks),
-            Err(ClientError::Unreachable { .. } | ClientError::Deadline { .. }) => {
-                stats.unreachable.insert(node);
-            }
-            Err(_) => {} // the next round asks again
-        }
+    let mut reported = Vec::<DamagedBlock>::new();
+    while let Some(answer) = answers.next().await {
+        reported.extend(answer.unwrap_or_default()); // the next round asks again
     }
     reported.retain(|block| healer.is_mine(block.file.shard()));
     let due = attempts.due(&reported, now);
@@ -73,7 +70,7 @@ pub(crate) async fn round(
     stats
 }
 
-fn one_service_of_each_process(map: &ClusterMap) -> BTreeMap<NodeId, BlockServiceId> {
+pub(crate) fn one_service_of_each_process(map: &ClusterMap) -> BTreeMap<NodeId, BlockServiceId> {
     let mut chosen: BTreeMap<NodeId, BlockServiceId> = BTreeMap::new();
     for info in &map.services {
         match info.state {

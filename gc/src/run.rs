@@ -15,7 +15,9 @@ use eggs_rpc::{ClientLimits, Credentials, FoundingGate};
 use tokio_util::sync::CancellationToken;
 
 use crate::Args;
-use crate::background::{ageing_loop, balance_loop, heal_loop, heal_reported_loop, scrub_loop};
+use crate::background::{
+    ageing_loop, balance_loop, heal_loop, heal_reported_loop, probe_loop, scrub_loop,
+};
 use crate::census::{Wakeups, census_loop};
 use crate::cluster::RemoteCluster;
 use crate::control::{WorkControl, WorkControls};
@@ -89,6 +91,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
             repair.run(async || heal_loop(&client, &args, repair, &table, &wakeups).await),
             // Damage is marked and counted also while repair is paused.
             heal_reported_loop(&client, &args, repair, &table, &wakeups),
+            Box::pin(probe_loop(&client, &args, repair)),
             Box::pin(census_loop(&client, &args, &wakeups)),
             repair.run(async || Box::pin(review_loop(&client, &args, repair, &table)).await),
             balance.run(async || balance_loop(&client, &args, balance).await),

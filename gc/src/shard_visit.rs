@@ -8,9 +8,10 @@ use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::garbage::SilentServices;
 use crate::pass::unexpected_reply;
-use crate::planning::ShardMemory;
+use crate::planning::{ExpiryFacts, InheritanceVersion, ShardMemory};
+use crate::snapshots::ExpirySearch;
 use crate::stats::PassStats;
-use crate::{garbage, snapshots, transients};
+use crate::{garbage, transients};
 
 /// Reads the counters of a shard.
 pub(crate) async fn usage(cluster: &impl Cluster, shard: ShardId) -> Result<Usage, ClientError> {
@@ -45,6 +46,7 @@ pub(crate) struct PassContext<'a, C> {
     pub down: SilentServices,
     /// Whether any shard has changed since the last pass.
     pub cluster_changed: bool,
+    pub inheritance: InheritanceVersion,
 }
 
 /// Visits one shard. The order matters: snapshots leave transient files, and these leave garbage.
@@ -55,18 +57,28 @@ pub(crate) async fn visit<C: Cluster>(
     memory: &mut ShardMemory,
 ) -> PassStats {
     let mut stats = PassStats::default();
-    let wanted = memory.wanted(usage, shared.cluster_changed);
+    let wanted = memory.wanted(usage);
+    let facts = ExpiryFacts {
+        now: usage.now,
+        snapshots: usage.counts.snapshots,
+        inheritance: shared.inheritance,
+        has_news: shared.cluster_changed || memory.unfinished,
+    };
     // The state before the visit. The next pass notices all later changes.
     memory.changed = Some(usage.changed);
     memory.unfinished = false;
     let cluster = shared.cluster;
     let result = async {
-        if wanted.snapshots {
-            let directories = &shared.directories;
-            let now = logged_time(cluster, shard, usage, memory).await?;
-            snapshots::collect_due(cluster, directories, shard, now, memory, &mut stats).await?;
-            // This uses the leader's clock, because logged time stands still on an idle shard.
-            memory.walked = Some(usage.now);
+        if usage.directories > 0 {
+            let search = ExpirySearch {
+                cluster,
+                directories: &shared.directories,
+                shard,
+                logged: logged_time(cluster, shard, usage, memory).await?,
+            };
+            search.collect_due(facts, memory, &mut stats).await?;
+        } else {
+            memory.expiries = Default::default();
         }
         if wanted.transients || stats.snapshots > 0 {
             transients::destroy_expired(cluster, shard, memory, &mut stats).await?;

@@ -22,7 +22,10 @@ use futures::{StreamExt, stream};
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::pass::unexpected_reply;
-use crate::planning::{CollectSteps, DueSnapshot, ShardMemory, SnapshotPlan};
+use crate::planning::{
+    CollectSteps, DirectoryExpiry, DirectorySearch, DueSnapshot, ExpiryFacts, ShardMemory,
+    SnapshotPlan,
+};
 use crate::stats::PassStats;
 
 /// Directories or snapshots per query.
@@ -38,54 +41,89 @@ const SNAPSHOTS_MAX: usize = 16_384;
 #[derive(Debug, Default)]
 struct DirectoryResult {
     stats: PassStats,
-    has_snapshots: bool,
     next_due: Option<Time>,
     unfinished: bool,
 }
 
-/// Collects due snapshots in the directories of a shard that have any. `now` is the shard's steady time.
-pub(crate) async fn collect_due(
-    cluster: &impl Cluster,
-    directories: &DirectoryCache,
-    shard: ShardId,
-    now: Time,
-    memory: &mut ShardMemory,
-    stats: &mut PassStats,
-) -> Result<(), ClientError> {
-    let (mut has_snapshots, mut next_due) = (false, None);
-    let mut after = None;
-    loop {
-        let query = ShardQuery::VisitSnapshotDirectories { after, limit: PAGE };
-        let ShardReply::Inodes { inodes, more } = cluster.query(shard, query).await? else {
-            return Err(unexpected_reply(shard));
+/// The search for expired snapshots in one shard.
+pub(crate) struct ExpirySearch<'a, C> {
+    pub cluster: &'a C,
+    pub directories: &'a DirectoryCache,
+    pub shard: ShardId,
+    /// The steady time that the shard has logged.
+    pub logged: Time,
+}
+
+impl<C: Cluster> ExpirySearch<'_, C> {
+    /// Collects snapshots in the directories that have changed or are due.
+    pub(crate) async fn collect_due(
+        &self,
+        facts: ExpiryFacts,
+        memory: &mut ShardMemory,
+        stats: &mut PassStats,
+    ) -> Result<(), ClientError> {
+        let search = memory.expiries.begin_search(&facts, self.logged);
+        let mut due = memory.expiries.select_due(&facts, self.logged);
+        let (since, mut has_more) = match search {
+            DirectorySearch::Nothing => (None, false),
+            DirectorySearch::Changed(since) => (Some(since), true),
+            // A shard that has never had a snapshot needs no question.
+            DirectorySearch::All => (None, facts.snapshots > 0),
         };
-        after = inodes.last().copied();
-        let mut found = stream::iter(inodes)
+        let (mut after, mut listed) = (None, 0);
+        while has_more {
+            let limit = PAGE;
+            let query = ShardQuery::VisitSnapshotDirectories {
+                after,
+                limit,
+                since,
+            };
+            let ShardReply::Inodes { inodes, more } = self.cluster.query(self.shard, query).await?
+            else {
+                return Err(unexpected_reply(self.shard));
+            };
+            after = inodes.last().copied();
+            has_more = more && after.is_some();
+            listed += inodes.len() as u64;
+            for dir in &inodes {
+                due.remove(dir);
+            }
+            self.collect_in(inodes, memory, stats).await;
+        }
+        memory.expiries.end_search(facts, listed);
+        self.collect_in(due, memory, stats).await;
+        Ok(())
+    }
+
+    async fn collect_in(
+        &self,
+        dirs: impl IntoIterator<Item = InodeId>,
+        memory: &mut ShardMemory,
+        stats: &mut PassStats,
+    ) {
+        let mut results = stream::iter(dirs)
             .map(|dir| async move {
-                let found = collect_in_directory(cluster, directories, dir, now).await;
-                found.unwrap_or_else(|error| DirectoryResult::failed(&error))
+                let found = collect_in_directory(self.cluster, self.directories, dir, self.logged);
+                (dir, found.await)
             })
             .buffer_unordered(DIRECTORIES_PARALLEL);
-        while let Some(found) = found.next().await {
-            *stats += found.stats;
-            has_snapshots |= found.has_snapshots;
+        while let Some((dir, found)) = results.next().await {
+            let found = found.unwrap_or_else(|error| DirectoryResult::failed(&error));
+            let expiry = DirectoryExpiry {
+                next_due: found.next_due,
+                is_waiting: found.unfinished || found.stats.waiting > 0,
+            };
+            memory.expiries.note(dir, expiry);
             memory.unfinished |= found.unfinished;
-            next_due = next_due.into_iter().chain(found.next_due).min();
-        }
-        if !more || after.is_none() {
-            break;
+            *stats += found.stats;
         }
     }
-    memory.has_snapshots = has_snapshots;
-    memory.next_snapshot = next_due;
-    Ok(())
 }
 
 impl DirectoryResult {
     fn failed(error: &ClientError) -> Self {
         let mut found = Self {
             unfinished: true,
-            has_snapshots: true,
             ..Self::default()
         };
         found.stats.fail(error);
@@ -107,7 +145,6 @@ async fn collect_in_directory(
     if snapshots.unwrap_or(0) == 0 {
         return Ok(found);
     }
-    found.has_snapshots = true;
     let policy = directories.snapshot_policy(cluster, dir).await?;
     let locked_ms = directories.locked_ms(cluster, dir).await?;
     let mut plan = SnapshotPlan::new(dir, policy, now).locked_for(locked_ms);

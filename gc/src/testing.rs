@@ -153,6 +153,13 @@ impl TestCluster {
         map.nodes = (0..count).map(info).collect();
     }
 
+    /// The block servers that would tell the registry of damage.
+    pub fn servers_with_damage(&self) -> Vec<NodeId> {
+        let (reported, map) = (self.reported.borrow(), self.map.borrow());
+        let node = |block: &DamagedBlock| Some(map.service(block.service)?.node);
+        Vec::from_iter(reported.iter().filter_map(node).collect::<BTreeSet<_>>())
+    }
+
     /// The next requests come from this collector.
     pub fn act_as(&self, index: u32) {
         self.node.set(NodeId::new(ProcessRole::Gc, index));

@@ -202,6 +202,33 @@ fn an_idle_cluster_costs_one_small_query_per_shard() {
 }
 
 #[test]
+fn a_pass_asks_only_directories_that_have_changed_or_are_due() {
+    let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
+    cluster.keep(ROOT, Some(100_000), None);
+    let remove_in = |dir| {
+        cluster.create(dir, "file");
+        cluster.unlink(dir, "file");
+    };
+    let dirs = Vec::from_iter((0..40).map(|at| cluster.mkdir(ROOT, &format!("dir{at}"), 5)));
+    remove_in(dirs[0]);
+    cluster.wait_ms(50_000);
+    dirs[2..].iter().copied().for_each(remove_in);
+    collect(&cluster, &mut memory);
+    let mut count_queries = || {
+        let before = cluster.queries.get();
+        let collected = pass(&cluster, &mut memory).stats.snapshots;
+        (cluster.queries.get() - before - 256, collected)
+    };
+    cluster.create(dirs[3], "kept");
+    assert_eq!(count_queries(), (0, 0));
+    remove_in(dirs[1]);
+    assert_eq!(count_queries(), (4, 0), "journal, directory, parent, list");
+    cluster.wait_ms(50_000);
+    let (queries, collected) = count_queries();
+    assert!(queries < 10 && collected == 1, "{queries}, {collected}");
+}
+
+#[test]
 fn a_directory_that_is_still_full_waits_without_writing_to_any_log() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(0), None);

@@ -96,10 +96,10 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Not all blocks were verified within two weeks.
-          cause: The scrub is slower than the disks are large.
+          cause: The scrub is paused or throttled, or the collectors or disks are too busy.
           effect: Damage on disks is found later, perhaps after a second failure.
           command: systemctl status 'eggsgc@*'
-          advice: Raise `scrub-mb-per-s` in `/etc/eggsfs/eggsgc.toml`, then restart the collector.
+          advice: `eggscli gc status` shows pauses and limits. If there are none, add collectors.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsscruboverdue
 
   - name: eggsfs-metadata

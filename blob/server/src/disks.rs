@@ -165,6 +165,12 @@ impl ServedDisks {
         self.all().map(|served| served.pace()).collect()
     }
 
+    /// Returns true if a disk has confirmed damage that a reader reported.
+    pub fn has_damage(&self) -> bool {
+        let now = std::time::Instant::now();
+        self.all().any(|served| !served.damage.all(now).is_empty())
+    }
+
     /// Updates the report of every disk on its own threads.
     pub(crate) fn look(&self) {
         for served in self.all() {

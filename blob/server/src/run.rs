@@ -114,6 +114,7 @@ async fn run(args: Args) -> anyhow::Result<()> {
         leads: Vec::new(),
         services: reported.reports(),
         paces: reported.paces(),
+        has_damage: reported.has_damage(),
     };
     let announcing = tokio::spawn(announce(registry, member, condition, stop.clone()));
     tokio::spawn(upkeep(disks, table, stop.clone()));

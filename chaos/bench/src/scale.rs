@@ -222,7 +222,7 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
     let registering = stream::iter(&hosts).map(|host| host.register(&upgrade));
     registering.buffer_unordered(64).try_collect::<()>().await?;
     let mut peers = JoinSet::new();
-    for host in hosts.iter().cloned() {
+    for host in hosts.clone() {
         let mut known = Epoch(0);
         peers.spawn_local(async move {
             host.repeat(HEARTBEAT, async || host.beat(&mut known).await)

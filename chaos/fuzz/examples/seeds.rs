@@ -353,7 +353,11 @@ fn queries() -> Vec<u8> {
         }),
         Q::VisitTransients { after: None, limit },
         Q::VisitDirectories { after, limit },
-        Q::VisitSnapshotDirectories { after, limit },
+        Q::VisitSnapshotDirectories {
+            after,
+            limit,
+            since: Some(3),
+        },
         Q::VisitFiles { after, limit },
         Q::VisitGarbage { after: None, limit },
         Q::Usage,

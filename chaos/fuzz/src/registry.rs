@@ -43,9 +43,11 @@ fn command_of(
 ) -> Option<(Option<eggs_proto::RequestId>, RegistryCommand)> {
     match request {
         RegistryRequest::Map { .. }
-        | RegistryRequest::Keys
+        | RegistryRequest::MapPart(_)
+        | RegistryRequest::Damage { .. }
+        | RegistryRequest::Keys { .. }
         | RegistryRequest::Health
-        | RegistryRequest::Disks
+        | RegistryRequest::Disks { .. }
         | RegistryRequest::Reviews
         | RegistryRequest::Upgrade
         | RegistryRequest::Settings

@@ -252,7 +252,8 @@ impl World {
         let group = self.group(GroupId::REGISTRY);
         let Some(leader) = group.leader else { return };
         let read = ClusterView::read(&group.state).and_then(|view| {
-            let keys = service_keys(&group.state)?;
+            let services = view.map.services.iter().map(|info| info.service);
+            let keys = service_keys(&group.state, services)?;
             Ok((view.map, keys))
         });
         let (map, keys) = match read {

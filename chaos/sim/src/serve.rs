@@ -385,7 +385,7 @@ impl World {
                 return self.respond(to, caller, Response::Registry(Ok(RegistryReply::Done)));
             }
             RegistryRequest::Map { .. }
-            | RegistryRequest::Keys
+            | RegistryRequest::Keys { .. }
             | RegistryRequest::Health
             | RegistryRequest::Upgrade
             | RegistryRequest::Settings
@@ -405,7 +405,9 @@ impl World {
             | RegistryRequest::RenewIdentity { .. }
             | RegistryRequest::Certificates
             | RegistryRequest::ChangeCertificates { .. }
-            | RegistryRequest::Disks => {
+            | RegistryRequest::MapPart(_)
+            | RegistryRequest::Damage { .. }
+            | RegistryRequest::Disks { .. } => {
                 let answer = self.registry_read(to, &request);
                 return self.respond(to, caller, Response::Registry(answer));
             }
@@ -425,8 +427,8 @@ impl World {
         }
         let state = &self.group(GroupId::REGISTRY).state;
         let read = match request {
-            RegistryRequest::Keys => {
-                eggs_registry_state::service_keys(state).map(RegistryReply::Keys)
+            RegistryRequest::Keys { services } => {
+                eggs_registry_state::service_keys(state, services.clone()).map(RegistryReply::Keys)
             }
             RegistryRequest::Map { .. }
             | RegistryRequest::Health
@@ -472,7 +474,9 @@ impl World {
             | RegistryRequest::Describe { .. }
             | RegistryRequest::Activity { .. }
             | RegistryRequest::Succeed { .. }
-            | RegistryRequest::Disks => {
+            | RegistryRequest::MapPart(_)
+            | RegistryRequest::Damage { .. }
+            | RegistryRequest::Disks { .. } => {
                 ClusterView::read(state).map(|view| RegistryReply::Map(view.map))
             }
         };

@@ -73,6 +73,7 @@ impl VerbFailure {
             | ClientError::TooFewBlocks { .. }
             | ClientError::Name(_)
             | ClientError::TooManyLinks
+            | ClientError::TemporaryFiles { .. }
             | ClientError::Closed(_) => ExitStatus::Failed,
         };
         let advice = advice(error);
@@ -152,7 +153,7 @@ fn advice(error: &ClientError) -> &'static str {
         ClientError::TooFewBlocks { .. } | ClientError::Damaged { .. } => "",
         ClientError::Protocol { .. } => "; use programs of one version",
         ClientError::TooManyLinks => "; a symlink on the way leads in circles",
-        ClientError::Name(_) | ClientError::Closed(_) => "",
+        ClientError::Name(_) | ClientError::Closed(_) | ClientError::TemporaryFiles { .. } => "",
     }
 }
 

@@ -157,6 +157,13 @@ impl Client {
         Ok(self.inner.cluster.map())
     }
 
+    /// Like [`Client::reload_map`], at a cost that does not grow with the cluster. In a large one,
+    /// only the silences of collectors and of disks in trouble are current.
+    pub async fn refresh_silences(&self) -> Result<Arc<ClusterMap>, ClientError> {
+        self.inner.cluster.refresh_silences(self.timeout).await?;
+        Ok(self.inner.cluster.map())
+    }
+
     /// Number of requests that this client and its clones sent to any server. Failed attempts
     /// count.
     pub fn requests(&self) -> u64 {

@@ -92,6 +92,7 @@ pub(crate) fn told(error: ClientError) -> Errno {
         ClientError::Refused(_)
         | ClientError::Name(_)
         | ClientError::TooManyLinks
+        | ClientError::TemporaryFiles { .. }
         | ClientError::Closed(_) => {}
         ClientError::Block { .. }
         | ClientError::Unreachable { .. }

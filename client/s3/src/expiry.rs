@@ -13,7 +13,7 @@ const PAUSE: Duration = Duration::from_secs(3600);
 pub async fn expire_uploads(tree: ObjectTree, keep: Duration) {
     loop {
         // The cluster and this host must both find a part old, because either date may be wrong.
-        let map = tree.client().reload_map().await;
+        let map = tree.client().refresh_silences().await;
         let now = map.map_or(Time(0), |map| map.time.min(eggs_rpc::clock::wall()));
         let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
         let before = Time(now.0.saturating_sub(keep_ms));

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use eggs_proto::activity::DiskDevice;
-use eggs_proto::registry::{DiskPace, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{DiskPace, RegistryRequest, ServiceRegistration, ServiceReport};
 use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
@@ -63,6 +63,8 @@ pub struct Condition {
     pub services: Vec<ServiceReport>,
     /// Recent latencies of its disks.
     pub paces: Vec<DiskPace>,
+    /// Whether it knows of damaged blocks. The collectors then ask it for them.
+    pub has_damage: bool,
 }
 
 /// Why a process is no longer announced.
@@ -248,10 +250,20 @@ async fn heartbeat(
         leads,
         services,
         paces,
+        has_damage,
     } = condition;
     registry
         .heartbeat(node, leads, services, ANNOUNCE_TIMEOUT)
         .await?;
+    if has_damage {
+        let request = RegistryRequest::Damage {
+            reporter: Some(node),
+        };
+        let reported = registry.registry::<Vec<NodeId>>(&request, ANNOUNCE_TIMEOUT);
+        if let Err(error) = reported.await {
+            tracing::debug!(%error, "damage was not reported; the next heartbeat repeats it");
+        }
+    }
     if extra == HeartbeatExtra::Latencies && !paces.is_empty() {
         // The next report replaces one that an old registry refuses or a new leader missed.
         if let Err(error) = registry.pace(node, paces, ANNOUNCE_TIMEOUT).await {

@@ -15,7 +15,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
-use eggs_proto::{BlockServiceId, ClusterMap, Epoch, GroupId, MostFree, ProcessRole, ServiceKey};
+use eggs_proto::{
+    BlockServiceId, BlockServiceInfo, ClusterMap, Epoch, GroupId, MapPart, MostFree,
+    NAMED_ENTRIES_MAX, ProcessRole, ServiceKey, ServiceState,
+};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -28,6 +31,8 @@ const MAP_MS_MAX: u64 = 2000;
 const MAP_MS_MIN: u64 = 200;
 /// Time between refreshes by servers. An unchanged map costs a few bytes.
 const REFRESH: Duration = Duration::from_millis(1000);
+/// A disk with so much silence has missed a heartbeat, in milliseconds.
+const SILENT_MS: u64 = 3000;
 /// Time-out of a refresh in the background.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -43,10 +48,10 @@ pub struct ClusterSnapshot {
 }
 
 impl ClusterSnapshot {
-    /// Returns true if the snapshot lacks the key of a block service in `map`.
-    fn is_missing_key(&self, map: &ClusterMap) -> bool {
-        let mut services = map.services.iter();
-        services.any(|info| !self.keys.contains_key(&info.service))
+    /// The block services in `map` whose keys the snapshot lacks.
+    fn missing_keys(&self, map: &ClusterMap) -> Vec<BlockServiceId> {
+        let services = map.services.iter().map(|info| info.service);
+        services.filter(|it| !self.keys.contains_key(it)).collect()
     }
 }
 
@@ -130,11 +135,11 @@ impl MapCache {
         });
     }
 
-    fn put_keys(&self, keys: Vec<(BlockServiceId, ServiceKey)>) {
-        let keys: Arc<BTreeMap<_, _>> = Arc::new(keys.into_iter().collect());
-        self.current.rcu(|known| ClusterSnapshot {
-            keys: keys.clone(),
-            ..(**known).clone()
+    fn add_keys(&self, new: &[(BlockServiceId, ServiceKey)]) {
+        self.current.rcu(|known| {
+            let mut snapshot = (**known).clone();
+            Arc::make_mut(&mut snapshot.keys).extend(new.iter().cloned());
+            snapshot
         });
     }
 
@@ -206,7 +211,8 @@ impl ClusterClient {
     /// Like [`ClusterClient::refresh`], unless the answer to a heartbeat has just confirmed the map.
     pub async fn refresh_unconfirmed(&self, timeout: Duration) -> Result<(), GroupError> {
         let (cache, known) = (&self.state.map, self.snapshot());
-        let lacks_key = cache.keys == KeyFetching::Enabled && known.is_missing_key(&known.map);
+        let lacks_key =
+            cache.keys == KeyFetching::Enabled && !known.missing_keys(&known.map).is_empty();
         if cache.confirmation.is_recent() && !lacks_key {
             return Ok(());
         }
@@ -217,6 +223,35 @@ impl ClusterClient {
     pub async fn reload(&self, timeout: Duration) -> Result<(), GroupError> {
         self.fetch_newer(Arc::default(), FillInterest::None, timeout)
             .await
+    }
+
+    /// Fetches what has changed, the date, and the silences that background work depends on: those
+    /// of collectors, and of disks that are not active or were silent. A small cluster is reloaded.
+    pub async fn refresh_silences(&self, timeout: Duration) -> Result<(), GroupError> {
+        if self.map().is_small() {
+            return self.reload(timeout).await;
+        }
+        self.refresh_with_fills(timeout).await?;
+        let mut map = Arc::unwrap_or_clone(self.map());
+        let nodes = map.nodes.iter().map(|info| info.node);
+        let nodes = nodes.filter(|node| node.role() == ProcessRole::Gc);
+        let mut nodes: Vec<_> = nodes.take(NAMED_ENTRIES_MAX).collect();
+        let is_in_doubt = |info: &&BlockServiceInfo| {
+            info.state != ServiceState::Active || map.time.ms_since(info.last_seen) >= SILENT_MS
+        };
+        let in_doubt = map.services.iter().filter(is_in_doubt);
+        let mut left: Vec<_> = in_doubt.map(|info| info.service).collect();
+        loop {
+            let request = RegistryRequest::MapPart(MapPart::Named {
+                nodes: std::mem::take(&mut nodes),
+                services: left.split_off(left.len().saturating_sub(NAMED_ENTRIES_MAX)),
+            });
+            map.add_part(self.ask_any_replica(&request, timeout).await?);
+            if left.is_empty() {
+                self.state.map.put(map);
+                return Ok(());
+            }
+        }
     }
 
     /// Fetches the successor of `base`. That is the whole map if `base` is empty.
@@ -232,7 +267,7 @@ impl ClusterClient {
         let request = RegistryRequest::Map { known, known_fills };
         let newer = match self.ask_any_replica(&request, timeout).await? {
             RegistryReply::Unchanged => None,
-            RegistryReply::Map(map) => Some(map),
+            RegistryReply::Map(map) => Some(Box::pin(self.complete_map(map, timeout)).await?),
             // Each map has the version of its own content. So one that overwrites a concurrent
             // refresh only makes the next refresh repeat some changes.
             RegistryReply::MapChanges(changes) => self.map().is_older_than(&changes).then(|| {
@@ -248,11 +283,11 @@ impl ClusterClient {
         if cache.keys == KeyFetching::Enabled {
             let snapshot = self.snapshot();
             // The keys come first, so that a shard never sees a new block service without its key.
-            if snapshot.is_missing_key(newer.as_ref().unwrap_or(&snapshot.map)) {
-                match self.keys(timeout).await {
-                    Ok(keys) => cache.put_keys(keys),
-                    Err(error) => tracing::warn!(%error, "keys of block services are missing"),
-                }
+            let missing = snapshot.missing_keys(newer.as_ref().unwrap_or(&snapshot.map));
+            match self.keys(&missing, timeout).await {
+                Ok(keys) if keys.is_empty() => {}
+                Ok(keys) => cache.add_keys(&keys),
+                Err(error) => tracing::warn!(%error, "keys of block services are missing"),
             }
         }
         if let Some(map) = newer {

@@ -12,8 +12,8 @@ use eggs_proto::registry::{
 };
 use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{
-    BlockServiceId, CallResult, ClusterMap, GroupId, MessageKind, NodeId, Refusal, ServiceKey,
-    ServiceState, decode, encode,
+    BlockServiceId, CallResult, ClusterMap, GroupId, MapChanges, MessageKind, NAMED_ENTRIES_MAX,
+    NodeId, PAGE_DISKS_MAX, Refusal, ServiceKey, ServiceState, decode, encode,
 };
 use futures::future::join_all;
 
@@ -68,8 +68,26 @@ impl ClusterClient {
     /// Fetches the whole cluster map, past the cache.
     pub async fn fetch_map(&self, timeout: Duration) -> Result<ClusterMap, GroupError> {
         let (known, known_fills) = (None, None);
-        self.ask_any_replica(&RegistryRequest::Map { known, known_fills }, timeout)
-            .await
+        let request = RegistryRequest::Map { known, known_fills };
+        let first_page = self.ask_any_replica(&request, timeout).await?;
+        self.complete_map(first_page, timeout).await
+    }
+
+    /// Fetches the pages of a map after its first one.
+    pub(crate) async fn complete_map(
+        &self,
+        mut map: ClusterMap,
+        timeout: Duration,
+    ) -> Result<ClusterMap, GroupError> {
+        let mut next = map.next_page(map.nodes.len(), map.services.len());
+        while let Some(part) = next {
+            let request = RegistryRequest::MapPart(part);
+            let page: MapChanges = self.ask_any_replica(&request, timeout).await?;
+            let (nodes, services) = (page.nodes.len(), page.services.len());
+            map.add_part(page);
+            next = map.next_page(nodes, services);
+        }
+        Ok(map)
     }
 
     /// Like [`ClusterClient::registry`]. Each client prefers another replica.
@@ -82,12 +100,18 @@ impl ClusterClient {
         self.ask_registry(replica, request, timeout).await
     }
 
-    /// Fetches the keys of all block services; for servers only.
+    /// Fetches the keys of block services; for servers only. Unknown ones are left out.
     pub async fn keys(
         &self,
+        services: &[BlockServiceId],
         timeout: Duration,
     ) -> Result<Vec<(BlockServiceId, ServiceKey)>, GroupError> {
-        self.registry(&RegistryRequest::Keys, timeout).await
+        let mut keys = Vec::new();
+        for services in services.chunks(NAMED_ENTRIES_MAX).map(<[_]>::to_vec) {
+            let request = RegistryRequest::Keys { services };
+            keys.append(&mut self.registry(&request, timeout).await?);
+        }
+        Ok(keys)
     }
 
     /// Registers a process that has started or moved; for servers only.
@@ -143,7 +167,17 @@ impl ClusterClient {
 
     /// Fetches latencies, errors and reasons of all disks.
     pub async fn disks(&self, timeout: Duration) -> Result<Vec<DiskCondition>, GroupError> {
-        self.registry(&RegistryRequest::Disks, timeout).await
+        let mut disks = Vec::<DiskCondition>::new();
+        loop {
+            let after = disks.last().map(|disk| disk.pace.service);
+            let request = RegistryRequest::Disks { after };
+            let mut page: Vec<DiskCondition> = self.registry(&request, timeout).await?;
+            let is_last = page.len() < PAGE_DISKS_MAX;
+            disks.append(&mut page);
+            if is_last {
+                return Ok(disks);
+            }
+        }
     }
 
     /// Reports disk latencies; for servers only.

@@ -11,7 +11,9 @@ use bytes::Bytes;
 use eggs_cluster::{ClusterClient, Condition, GroupError, Member, announce};
 use eggs_proto::registry::{RegistryReply, RegistryRequest};
 use eggs_proto::{
-    CallError, CallResult, ClusterMap, Epoch, GroupId, NodeId, ProcessRole, Time, decode, encode,
+    BlockServiceId, BlockServiceInfo, CallError, CallResult, ClusterMap, Epoch, FailureDomainId,
+    GroupId, MapPart, NodeId, PAGE_DISKS_MAX, ProcessRole, ServiceState, StorageClass, Time,
+    decode, encode,
 };
 use eggs_rpc::{
     Answer, Bulk, Client, ClientLimits, Handler, Peer, Request, Server, ServerLimits, test_cluster,
@@ -24,6 +26,7 @@ const LONG: Duration = Duration::from_secs(20);
 enum Behaviour {
     PointTo(u32),
     Serve,
+    ServePages(ClusterMap),
     Refuse(CallError),
 }
 
@@ -55,6 +58,14 @@ impl Fake {
             }
             Behaviour::Refuse(error) => return Err(error.clone()),
             Behaviour::Serve => {}
+            Behaviour::ServePages(map) => {
+                return Ok(match request {
+                    RegistryRequest::MapPart(MapPart::After { node, service }) => {
+                        RegistryReply::MapChanges(map.page_after(*node, *service))
+                    }
+                    _ => RegistryReply::Map(map.first_page()),
+                });
+            }
         }
         match request {
             RegistryRequest::Map { known, .. } => {
@@ -161,6 +172,31 @@ async fn a_final_answer_is_given_at_once_and_silence_ends_by_the_deadline() {
     assert!(matches!(answer, Err(GroupError::Unreachable { .. })));
 }
 
+#[tokio::test]
+async fn a_map_of_several_pages_arrives_whole() {
+    let disk = |number| BlockServiceInfo {
+        service: BlockServiceId(number),
+        node: NodeId::new(ProcessRole::Blocks, 0),
+        domain: FailureDomainId(0),
+        class: StorageClass::Hdd,
+        state: ServiceState::Active,
+        capacity_bytes: number,
+        available_bytes: 0,
+        used_bytes: 0,
+        blocks: 0,
+        last_seen: Time(0),
+    };
+    let whole = ClusterMap {
+        epoch: Epoch(7),
+        services: (0..2 * PAGE_DISKS_MAX as u64 + 1).map(disk).collect(),
+        ..ClusterMap::default()
+    };
+    let fake = Fake::new(Behaviour::ServePages(whole.clone()));
+    let registry = client(vec![serve(&fake)]);
+    registry.refresh(LONG).await.unwrap();
+    assert!(*registry.map() == whole);
+}
+
 /// Heartbeats advance the time of the map, but not its epoch.
 #[tokio::test]
 async fn a_known_map_gets_its_current_time_only_if_it_is_reloaded() {
@@ -196,8 +232,7 @@ async fn the_map_follows_the_epoch_and_a_member_is_heard_of() {
     };
     let condition = || Condition {
         leads: vec![GroupId::CDC],
-        services: Vec::new(),
-        paces: Vec::new(),
+        ..Condition::default()
     };
     let announcing = tokio::spawn(announce(registry, member, condition, stop.clone()));
     until("two heartbeats", || {

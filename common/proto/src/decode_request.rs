@@ -119,7 +119,7 @@ mod tests {
     #[test]
     fn an_unknown_request_is_not_supported() {
         let unsupported = Some(CallError::Refused(Refusal::Unsupported));
-        let registry = RegistryRequest::Keys;
+        let registry = RegistryRequest::Health;
         assert_eq!(answer(&registry, RegistryRequest::KINDS.len()), unsupported);
         let meta = MetaRequest::Standing;
         assert_eq!(answer(&meta, MetaRequest::KINDS.len()), unsupported);

@@ -45,7 +45,7 @@ kinds! {
     ClaimLocation Reviews Reviewed
     LastKnown NoteRecovery LostProcesses
     Data NoteData Clock Certificates ChangeCertificates
-    Dashboard
+    Dashboard MapPart Damage
 }
 
 kinds! {

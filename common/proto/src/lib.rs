@@ -31,6 +31,7 @@ mod limits;
 pub mod location;
 mod map;
 mod map_changes;
+mod map_parts;
 mod messages;
 mod most_free;
 pub mod moves;
@@ -77,6 +78,7 @@ pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
 pub use limits::*;
 pub use map::{BlockServiceInfo, ClusterMap, GroupInfo, NodeInfo, ServiceState};
 pub use map_changes::MapChanges;
+pub use map_parts::{MapPart, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, PAGE_NODES_MAX};
 pub use messages::{
     Malformed, UnexpectedReply, audit, authority, block, cdc, decode, encode, encode_after, meta,
     recovery, registry, replicas, shard, tree,

@@ -93,10 +93,15 @@ pub struct AgePolicy {
 impl AgePolicy {
     /// Returns true if a file is old enough for HDD.
     pub fn is_due(&self, file: &Attributes, now: Time) -> bool {
+        self.due(file).is_some_and(|due| due <= now)
+    }
+
+    /// The date at which a file is old enough for HDD; `None` for never.
+    pub fn due(&self, file: &Attributes) -> Option<Time> {
         // Only a write sets both times. Either alone may change without new content.
         let written = file.mtime.min(file.ctime).max(file.created);
-        let newest = self.hdd_after_ms.map(|ms| Time(now.0.saturating_sub(ms)));
-        newest.is_some_and(|newest| written <= crate::FileTime::from(newest))
+        let written_ms = u64::try_from(written.0).unwrap_or(0).div_ceil(1_000_000);
+        Some(Time(written_ms.checked_add(self.hdd_after_ms?)?))
     }
 }
 

@@ -139,6 +139,8 @@ pub struct Limits {
     /// Milliseconds between two comparisons of a group's replicas, and between two reads of all
     /// state files.
     pub check_ms: u64,
+    /// Bytes of a group's state that one comparison covers.
+    pub check_bytes: u64,
     /// Disk space that is reserved for a full disk, in bytes. Small disks reserve less.
     pub reserve_bytes: u64,
 }
@@ -157,6 +159,7 @@ impl Default for Limits {
             log_buffer_bytes: 16 << 20,
             state_buffer_bytes: 64 << 20,
             check_ms: 300_000,
+            check_bytes: 64 << 20,
             reserve_bytes: 32 << 20,
         }
     }

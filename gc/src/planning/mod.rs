@@ -3,6 +3,7 @@
 mod ageing;
 mod balancing;
 mod converting;
+mod expiries;
 mod healing;
 mod progress;
 mod reported;
@@ -12,12 +13,15 @@ mod snapshots;
 mod spreading;
 mod visit;
 
-pub use ageing::AgeingStep;
+pub use ageing::{AgeingStep, SettledShard};
 pub use balancing::BalancePlan;
 pub use converting::{conversion_obstacle, conversion_parts, conversion_rest};
+pub use expiries::{
+    DirectoryExpiry, DirectorySearch, ExpiryFacts, ExpiryIndex, InheritanceVersion,
+};
 pub use healing::{HealTraffic, LostServices, abandoned, blocks_of, next_batch};
 pub use progress::{ProgressHistory, WorkSample};
-pub use reported::{RecentAttempts, ReportedExtent};
+pub use reported::{RecentAttempts, ReportedExtent, ServerProbes};
 pub use schedule::{PassFacts, PassSchedule};
 pub use sharing::{RepairShare, is_shard_of};
 pub use snapshots::{CollectSteps, DueSnapshot, SnapshotPlan};

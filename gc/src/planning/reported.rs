@@ -1,13 +1,14 @@
-//! Decides which reported blocks to heal now.
+//! Decides which reported blocks to heal now, and which block servers to probe.
 //!
 //! Block services repeat a report until the block is erased. After an attempt, the collector
 //! therefore ignores the report for a while, whatever the result.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use eggs_proto::InodeId;
 use eggs_proto::block::DamagedBlock;
+use eggs_proto::damage::EXAMPLES_MAX;
+use eggs_proto::{BlockServiceId, InodeId, NodeId};
 
 /// Time until the next attempt for the same report.
 const RETRY: Duration = Duration::from_secs(60);
@@ -15,6 +16,11 @@ const RETRY: Duration = Duration::from_secs(60);
 const EXTENTS_MAX: usize = 256;
 /// Most remembered attempts. Further reports wait.
 const TRIED_MAX: usize = 1 << 16;
+
+/// Block servers that a round probes, besides the silent ones.
+const PROBED: usize = 16;
+/// A block server is unreachable after so long without an answer. A dead one is stale before that.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(15);
 
 /// The reported blocks of one extent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,9 +64,49 @@ impl RecentAttempts {
     }
 }
 
+/// Finds block servers that send heartbeats, but no answers. A round has the same cost in a cluster
+/// of any size, so a large cluster finds such a server later.
+#[derive(Debug, Default)]
+pub struct ServerProbes {
+    /// The last server whose turn it was.
+    last: Option<NodeId>,
+    silent_since: BTreeMap<NodeId, Duration>,
+}
+
+impl ServerProbes {
+    /// Chooses the next servers in turn, and those that were silent. Each has one of its disks.
+    pub fn choose(
+        &mut self,
+        servers: &BTreeMap<NodeId, BlockServiceId>,
+    ) -> BTreeMap<NodeId, BlockServiceId> {
+        let (earlier, later): (Vec<_>, Vec<_>) =
+            servers.keys().partition(|node| Some(**node) <= self.last);
+        let next: Vec<&NodeId> = later.into_iter().chain(earlier).take(PROBED).collect();
+        self.last = next.last().map(|node| **node);
+        let chosen = next.into_iter().chain(self.silent_since.keys());
+        (chosen.filter_map(|node| Some((*node, *servers.get(node)?)))).collect()
+    }
+
+    /// Notes which of the chosen servers gave no answer to a request at `now`. Returns those that
+    /// count as unreachable.
+    pub fn note_silent(
+        &mut self,
+        silent: impl Iterator<Item = NodeId>,
+        now: Duration,
+    ) -> BTreeSet<NodeId> {
+        let since = |node| (self.silent_since.get(&node).copied().unwrap_or(now), node);
+        let longest: BTreeSet<_> = silent.map(since).collect();
+        let longest = longest.into_iter().take(EXAMPLES_MAX);
+        self.silent_since = longest.map(|(since, node)| (node, since)).collect();
+        let mut unreachable = self.silent_since.clone();
+        unreachable.retain(|_, since| now.saturating_sub(*since) >= UNREACHABLE_AFTER);
+        unreachable.into_keys().collect()
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{BlockId, BlockServiceId};
+    use eggs_proto::{BlockId, ProcessRole};
 
     use super::*;
 
@@ -85,6 +131,22 @@ mod tests {
         assert_eq!(second.len(), 1);
         assert_eq!(second[0].blocks, [block(4, 0)]);
         assert_eq!(attempts.due(&more, RETRY).len(), 2);
+    }
+
+    #[test]
+    fn few_probes_in_each_round_find_a_silent_server_among_many() {
+        let node = |index| NodeId::new(ProcessRole::Blocks, index);
+        let servers = (0..1000)
+            .map(|at| (node(at), BlockServiceId(at.into())))
+            .collect();
+        let (mut probes, mut found) = (ServerProbes::default(), BTreeSet::new());
+        for round in 0..70 {
+            let chosen = probes.choose(&servers);
+            assert!(chosen.len() <= PROBED + 1);
+            let silent = chosen.into_keys().filter(|chosen| *chosen == node(900));
+            found = probes.note_silent(silent, Duration::from_secs(5 * round));
+        }
+        assert_eq!(found, [node(900)].into());
     }
 
     #[test]

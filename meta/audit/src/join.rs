@@ -1,102 +1,161 @@
 //! Joins names, inodes and parents of the whole cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::io;
 
 use eggs_proto::audit::{
-    CdcAuditPage, Claim, Finding, FindingCode, NameEnd, OwnerKey, PresentInode, RepairStep,
-    ShardRepair, TreeAuditPage,
+    CdcAuditPage, Claim, Finding, FindingCode, HeldLock, NameEnd, OwnerKey, PresentInode,
+    RepairStep, ReportedTree, ShardRepair, TreeAuditPage,
 };
-use eggs_proto::tree::{TreeReport, TreeTotals};
+use eggs_proto::tree::TreeReport;
 use eggs_proto::{InodeId, TransactionId};
+use serde::{Deserialize, Serialize};
 
-use crate::Remainder;
-use crate::names::{created, end_name, keep_best, loops, match_references};
+use crate::loops::LoopSearch;
+use crate::merge_sort::{MergeSort, ScratchSpace};
+use crate::names::{created, end_name, keep_best, match_references};
 use crate::shard_join::{are_together, miscounted};
 
+/// What one page says about an inode.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum InodeFact {
+    Claim(Claim),
+    Present(PresentInode),
+    /// Its shard has found it to be a file with the right names.
+    Settled,
+    /// The coordinator has this parent.
+    Parent(InodeId),
+    /// It is a directory without a pending report.
+    Reported(Box<ReportedTree>),
+    /// A directory has these totals of it.
+    Known(Box<TreeReport>),
+}
+
+/// What all pages say about an inode.
+#[derive(Default)]
+pub(crate) struct InodeFacts {
+    pub claims: Vec<Claim>,
+    pub present: Option<PresentInode>,
+    is_settled: bool,
+    parent: Option<InodeId>,
+    reported: Option<ReportedTree>,
+    known: Vec<TreeReport>,
+}
+
+impl InodeFacts {
+    pub(crate) fn of(group: Vec<InodeFact>) -> Self {
+        let mut all = Self::default();
+        for fact in group {
+            match fact {
+                InodeFact::Claim(claim) => all.claims.push(claim),
+                InodeFact::Present(present) => all.present = Some(present),
+                InodeFact::Settled => all.is_settled = true,
+                InodeFact::Parent(parent) => all.parent = Some(parent),
+                InodeFact::Reported(tree) => all.reported = Some(*tree),
+                InodeFact::Known(report) => all.known.push(*report),
+            }
+        }
+        all
+    }
+}
+
 /// The data that all shards and the coordinator have listed. The coordinator must be read after the
-/// shards.
-#[derive(Debug, Default)]
+/// shards. The methods fail only if the [`ScratchSpace`] does.
 pub struct Join {
-    claims: BTreeMap<InodeId, Vec<Claim>>,
-    inodes: BTreeMap<InodeId, PresentInode>,
-    /// Files with the right names, one sorted list per shard.
-    settled: Vec<Vec<InodeId>>,
-    locks: Vec<eggs_proto::audit::HeldLock>,
-    parents: BTreeMap<InodeId, InodeId>,
+    space: ScratchSpace,
+    pub(crate) facts: MergeSort<InodeId, InodeFact>,
+    pub(crate) locks: Vec<HeldLock>,
     /// Inodes that running transactions change.
     moving: BTreeSet<InodeId>,
     running: BTreeSet<TransactionId>,
-    /// Directories without a pending report, each with its parent and totals.
-    reported: BTreeMap<InodeId, (InodeId, TreeTotals)>,
-    /// What directories know about their children.
-    known: Vec<TreeReport>,
-    /// The name of each directory that has exactly one.
-    names: BTreeMap<InodeId, Claim>,
     findings: Vec<Finding>,
 }
 
 impl Join {
-    /// Adds a shard.
-    pub fn add_shard(&mut self, left: Remainder) {
-        for (inode, claims) in left.claims {
-            self.claims.entry(inode).or_default().extend(claims);
+    /// Begins a join without shards. [`ShardJoin::finish`](crate::ShardJoin::finish) adds one.
+    pub const fn new(space: ScratchSpace) -> Self {
+        Self {
+            space,
+            facts: MergeSort::new(space),
+            locks: Vec::new(),
+            moving: BTreeSet::new(),
+            running: BTreeSet::new(),
+            findings: Vec::new(),
         }
-        for present in left.inodes {
-            self.inodes.insert(inode_of(&present), present);
-        }
-        self.settled.push(left.settled);
-        self.locks.extend(left.locks);
     }
 
     /// Adds a page of totals of directory trees.
-    pub fn add_trees(&mut self, page: TreeAuditPage) {
-        let reported = page.reported.into_iter();
-        self.reported
-            .extend(reported.map(|tree| (tree.dir, (tree.parent, tree.totals))));
-        self.known.extend(page.known);
+    pub fn add_trees(&mut self, page: TreeAuditPage) -> io::Result<()> {
+        for tree in page.reported {
+            self.facts
+                .push(tree.dir, InodeFact::Reported(tree.into()))?;
+        }
+        for report in page.known {
+            self.facts
+                .push(report.child, InodeFact::Known(report.into()))?;
+        }
+        Ok(())
     }
 
     /// Adds a page of the coordinator.
-    pub fn add_cdc(&mut self, page: CdcAuditPage) {
+    pub fn add_cdc(&mut self, page: CdcAuditPage) -> io::Result<()> {
         self.findings.extend(page.findings);
-        self.parents.extend(page.parents);
         for running in page.running {
             self.running.insert(running.transaction);
             self.moving.extend(running.inodes);
         }
+        let mut parents = page.parents.into_iter();
+        parents.try_for_each(|(dir, parent)| self.facts.push(dir, InodeFact::Parent(parent)))
     }
 
-    /// Runs all checks and returns the suspects.
-    pub fn finish(mut self) -> Vec<Finding> {
+    /// Runs all checks and returns the suspects. The join is empty afterwards.
+    pub fn finish(&mut self) -> io::Result<Vec<Finding>> {
         self.check_locks();
-        for present in std::mem::take(&mut self.inodes).into_values() {
-            match present {
-                PresentInode::Linked {
-                    inode,
-                    owners,
-                    links,
-                } => self.check_file(inode, owners, links),
-                PresentInode::Directory {
-                    inode,
-                    parent,
-                    barred,
-                } => {
-                    self.check_bar(inode, barred);
-                    self.check_directory(inode, parent);
-                }
-                PresentInode::Removed { inode } => self.check_removed(inode),
-                PresentInode::CrossLinked {
-                    inode,
-                    owners,
-                    away,
-                } => self.check_cross_linked(inode, owners, away),
+        let mut sorted = std::mem::replace(&mut self.facts, MergeSort::new(self.space)).finish()?;
+        let mut loops = LoopSearch::new(self.space);
+        while let Some((inode, group)) = sorted.next_group()? {
+            if let Some(name) = self.check_inode(inode, &InodeFacts::of(group)) {
+                loops.add_name(name)?;
             }
         }
-        self.check_loops();
-        self.check_claims_of_nothing();
-        self.check_parents_of_nothing();
-        self.check_reports();
-        self.findings
+        // Without its name, a directory of the loop is adopted next.
+        for name in loops.finish()? {
+            let detail = show(std::slice::from_ref(&name));
+            let finding = Finding::new(FindingCode::ParentsLoop, detail).of_inode(name.inode);
+            let repair = end_name(&name, NameEnd::Moved);
+            self.findings.push(finding.repaired_by(repair));
+        }
+        Ok(std::mem::take(&mut self.findings))
+    }
+
+    /// Returns the name of a directory that has exactly one.
+    fn check_inode(&mut self, inode: InodeId, facts: &InodeFacts) -> Option<Claim> {
+        self.check_reports(facts);
+        let claims = facts.claims.as_slice();
+        let is_moving = self.is_moving(inode, claims);
+        match facts.present {
+            Some(PresentInode::Directory { parent, barred, .. }) => {
+                self.check_bar(inode, barred);
+                if is_moving || inode == InodeId::ROOT {
+                    return None;
+                }
+                return self.check_directory(inode, parent, facts);
+            }
+            Some(_) if is_moving => return None,
+            None if is_moving => {}
+            Some(PresentInode::Linked { owners, links, .. }) => {
+                self.check_file(inode, (owners, links), claims);
+            }
+            Some(PresentInode::CrossLinked { owners, away, .. }) => {
+                self.check_cross_linked(inode, (owners, away), claims);
+            }
+            Some(PresentInode::Removed { .. }) => self.check_removed(inode, claims),
+            None => self.check_claims_of_nothing(inode, facts),
+        }
+        if let Some(parent) = facts.parent.filter(|_| !self.moving.contains(&inode)) {
+            self.report_parent_of_nothing(inode, parent);
+        }
+        None
     }
 
     /// Returns true if a running transaction may explain the names of an inode.
@@ -128,11 +187,7 @@ impl Join {
             .push(finding.repaired_by(RepairStep::Unbar { dir, transaction }));
     }
 
-    fn check_file(&mut self, inode: InodeId, owners: u32, links: u32) {
-        let claims = self.claims.remove(&inode).unwrap_or_default();
-        if self.is_moving(inode, &claims) {
-            return;
-        }
+    fn check_file(&mut self, inode: InodeId, (owners, links): (u32, u32), claims: &[Claim]) {
         let owned: Vec<&Claim> = claims.iter().filter(|claim| claim.owned).collect();
         let (code, repairs) = match owned.len() {
             0 => (
@@ -165,15 +220,14 @@ impl Join {
                 keep_best(&owned, |dir| dir.shard() == inode.shard()),
             ),
         };
-        let mut finding = Finding::new(code, show(&claims)).of_inode(inode);
+        let mut finding = Finding::new(code, show(claims)).of_inode(inode);
         finding.repair = repairs;
         self.findings.push(finding);
     }
 
     /// Checks a file with names in several directories. Each of them holds it.
-    fn check_cross_linked(&mut self, inode: InodeId, owners: u32, away: u32) {
-        let claims = self.claims.remove(&inode).unwrap_or_default();
-        if self.is_moving(inode, &claims) || claims.iter().any(|claim| claim.collecting) {
+    fn check_cross_linked(&mut self, inode: InodeId, (owners, away): (u32, u32), claims: &[Claim]) {
+        if claims.iter().any(|claim| claim.collecting) {
             return;
         }
         let owned = || claims.iter().filter(|claim| claim.owned);
@@ -183,7 +237,7 @@ impl Join {
         if found != (owners as usize, away as usize) {
             let detail = format!(
                 "{owners} owners on its shard and {away} on others are recorded; {}",
-                show(&claims)
+                show(claims)
             );
             let mut finding = Finding::new(FindingCode::FileOwners, detail);
             if here == owners as usize {
@@ -193,16 +247,16 @@ impl Join {
         }
     }
 
-    fn check_directory(&mut self, dir: InodeId, parent: InodeId) {
-        let claims = self.claims.remove(&dir).unwrap_or_default();
-        if dir == InodeId::ROOT || self.is_moving(dir, &claims) {
-            self.parents.remove(&dir);
-            return;
-        }
-        let known = self.parents.remove(&dir);
+    fn check_directory(
+        &mut self,
+        dir: InodeId,
+        parent: InodeId,
+        facts: &InodeFacts,
+    ) -> Option<Claim> {
+        let (claims, known) = (facts.claims.as_slice(), facts.parent);
         let owned: Vec<_> = claims.iter().filter(|claim| claim.owned).collect();
-        let finding = |code| Finding::new(code, show(&claims)).of_inode(dir);
-        let holder = match owned.as_slice() {
+        let finding = |code| Finding::new(code, show(claims)).of_inode(dir);
+        let name = match owned.as_slice() {
             [] => {
                 let repair = RepairStep::Adopt {
                     inode: dir,
@@ -210,23 +264,25 @@ impl Join {
                     known,
                 };
                 let finding = finding(FindingCode::DirectoryWithoutName);
-                return self.findings.push(finding.repaired_by(repair));
+                self.findings.push(finding.repaired_by(repair));
+                return None;
             }
             [only] if only.is_current() => only,
             // Only its parent knows of its removal, so it may have entries. It is adopted next.
             [only] => {
                 let finding = finding(FindingCode::DirectoryWithoutName);
                 let repair = end_name(only, NameEnd::Moved);
-                return self.findings.push(finding.repaired_by(repair));
+                self.findings.push(finding.repaired_by(repair));
+                return None;
             }
             _ => {
                 let mut finding = finding(FindingCode::DirectoryWithSeveralNames);
                 finding.repair = keep_best(&owned, |dir| dir == parent);
-                return self.findings.push(finding);
+                self.findings.push(finding);
+                return None;
             }
         };
-        self.names.insert(dir, (*holder).clone());
-        let holder = holder.owner.dir();
+        let holder = name.owner.dir();
         if parent != holder {
             let repair = RepairStep::Shard(ShardRepair::Parent {
                 dir,
@@ -248,14 +304,10 @@ impl Join {
             self.findings
                 .push(finding.repaired_by(RepairStep::Parent { dir, known, parent }));
         }
+        Some((*name).clone())
     }
 
-    fn check_removed(&mut self, dir: InodeId) {
-        let claims = self.claims.remove(&dir).unwrap_or_default();
-        if self.is_moving(dir, &claims) {
-            self.parents.remove(&dir);
-            return;
-        }
+    fn check_removed(&mut self, dir: InodeId, claims: &[Claim]) {
         let owned = claims.iter().filter(|claim| claim.owned);
         let (names, snapshots): (Vec<&Claim>, _) = owned.partition(|claim| claim.is_current());
         for (at, claim) in names.iter().enumerate() {
@@ -266,7 +318,7 @@ impl Join {
             self.dangles(claim, "the directory was removed; ", end);
         }
         if snapshots.len() != 1 {
-            let detail = format!("it was removed; {}", show(&claims));
+            let detail = format!("it was removed; {}", show(claims));
             let mut finding = Finding::new(FindingCode::DirectoryWithoutName, detail);
             finding.repair = keep_best(&snapshots, |_| true);
             if names.is_empty() && snapshots.is_empty() {
@@ -276,46 +328,27 @@ impl Join {
         }
     }
 
-    /// Finds directories that are below themselves. Without a name, one of them is adopted next.
-    fn check_loops(&mut self) {
-        for name in loops(&self.names) {
-            let detail = show(std::slice::from_ref(name));
-            let finding = Finding::new(FindingCode::ParentsLoop, detail).of_inode(name.inode);
-            let repair = end_name(name, NameEnd::Moved);
-            self.findings.push(finding.repaired_by(repair));
-        }
-    }
-
-    /// Checks the remaining names. They refer to a missing inode, or to one that another name owns.
-    fn check_claims_of_nothing(&mut self) {
-        for (inode, claims) in std::mem::take(&mut self.claims) {
-            if self.is_moving(inode, &claims) {
-                continue;
+    /// Checks names that refer to a missing inode, or to one that another name owns.
+    fn check_claims_of_nothing(&mut self, inode: InodeId, facts: &InodeFacts) {
+        let claims = facts.claims.as_slice();
+        // The shard itself checks names of its own inodes.
+        let foreign = |claim: &&Claim| claim.owner.dir().shard() != inode.shard();
+        let owned: Vec<_> = claims
+            .iter()
+            .filter(|claim| claim.owned && !claim.collecting)
+            .filter(foreign)
+            .collect();
+        if inode.is_directory() {
+            for claim in owned.into_iter().filter(|claim| claim.is_current()) {
+                self.dangles(claim, "", NameEnd::Moved);
             }
-            let settled = || {
-                self.settled
-                    .iter()
-                    .any(|list| list.binary_search(&inode).is_ok())
-            };
-            // The shard itself checks names of its own inodes.
-            let foreign = |claim: &&Claim| claim.owner.dir().shard() != inode.shard();
-            let owned: Vec<_> = claims
-                .iter()
-                .filter(|claim| claim.owned && !claim.collecting)
-                .filter(foreign)
-                .collect();
-            if inode.is_directory() {
-                for claim in owned.into_iter().filter(|claim| claim.is_current()) {
-                    self.dangles(claim, "", NameEnd::Moved);
-                }
-            } else if !owned.is_empty() && settled() {
-                let mut finding = Finding::new(FindingCode::FileWithSeveralNames, show(&claims));
-                finding.repair = owned.iter().map(|c| end_name(c, NameEnd::Moved)).collect();
-                self.findings.push(finding.of_inode(inode));
-            } else {
-                for claim in owned {
-                    self.dangles(claim, "", NameEnd::Moved);
-                }
+        } else if !owned.is_empty() && facts.is_settled {
+            let mut finding = Finding::new(FindingCode::FileWithSeveralNames, show(claims));
+            finding.repair = owned.iter().map(|c| end_name(c, NameEnd::Moved)).collect();
+            self.findings.push(finding.of_inode(inode));
+        } else {
+            for claim in owned {
+                self.dangles(claim, "", NameEnd::Moved);
             }
         }
     }
@@ -338,12 +371,12 @@ impl Join {
     ///
     /// Only directories without a pending report are compared. The evidence contains the version of
     /// the last report, so a new report changes it.
-    fn check_reports(&mut self) {
-        for known in std::mem::take(&mut self.known) {
+    fn check_reports(&mut self, facts: &InodeFacts) {
+        let Some(ReportedTree { parent, totals, .. }) = &facts.reported else {
+            return;
+        };
+        for known in &facts.known {
             let (dir, child) = (known.parent, known.child);
-            let Some((parent, totals)) = self.reported.get(&child) else {
-                continue;
-            };
             if *parent != dir || *totals == known.totals || self.moving.contains(&child) {
                 continue;
             }
@@ -359,30 +392,16 @@ impl Join {
         }
     }
 
-    fn check_parents_of_nothing(&mut self) {
-        for (dir, parent) in std::mem::take(&mut self.parents) {
-            if self.moving.contains(&dir) {
-                continue;
-            }
-            let detail = format!("the coordinator has the parent {parent}");
-            let code = FindingCode::CoordinatorParentOfNothing;
-            let repair = RepairStep::Parent {
-                dir,
-                known: Some(parent),
-                parent: None,
-            };
-            let finding = Finding::new(code, detail).of_inode(dir);
-            self.findings.push(finding.repaired_by(repair));
-        }
-    }
-}
-
-const fn inode_of(present: &PresentInode) -> InodeId {
-    match present {
-        PresentInode::Linked { inode, .. }
-        | PresentInode::Directory { inode, .. }
-        | PresentInode::CrossLinked { inode, .. }
-        | PresentInode::Removed { inode } => *inode,
+    fn report_parent_of_nothing(&mut self, dir: InodeId, parent: InodeId) {
+        let detail = format!("the coordinator has the parent {parent}");
+        let code = FindingCode::CoordinatorParentOfNothing;
+        let repair = RepairStep::Parent {
+            dir,
+            known: Some(parent),
+            parent: None,
+        };
+        let finding = Finding::new(code, detail).of_inode(dir);
+        self.findings.push(finding.repaired_by(repair));
     }
 }
 

@@ -13,15 +13,19 @@
 //! is one exception: a file is renamed between all audits, and the collector removes each of its
 //! snapshots at once.
 //!
-//! The crate does no I/O. `eggs-client` fetches the pages.
+//! The joins merge sorted streams (ADR 91), so only the findings have to fit into memory. The crate
+//! opens nothing itself: `eggs-client` fetches the pages, and provides the [`ScratchSpace`].
 
 mod join;
+mod loops;
+mod merge_sort;
 mod names;
 mod shard_join;
 mod suspects;
 
 pub use join::Join;
-pub use shard_join::{Remainder, ShardJoin};
+pub use merge_sort::{RunFile, ScratchSpace};
+pub use shard_join::ShardJoin;
 pub use suspects::{LOOKS, Suspects};
 
 #[cfg(test)]

@@ -3,8 +3,6 @@
 //! Both happen after a recovery, whose shards stem from different moments. A rename has then taken
 //! effect on one shard and not on the other. Any one of the names is right, as of some moment.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use eggs_proto::audit::{Claim, ForeignName, NameEnd, OwnerKey, RepairStep, ShardRepair};
 use eggs_proto::{InodeId, Time};
 
@@ -69,19 +67,4 @@ pub(crate) const fn created(claim: &Claim) -> Time {
         OwnerKey::Current { created, .. } => *created,
         OwnerKey::Snapshot { key, .. } => key.created,
     }
-}
-
-/// Returns the newest name of each loop, given the one name of each directory.
-pub(crate) fn loops(names: &BTreeMap<InodeId, Claim>) -> Vec<&Claim> {
-    let (mut seen, mut found) = (BTreeSet::new(), Vec::new());
-    for start in names.keys() {
-        let (mut path, mut dir) = (Vec::new(), *start);
-        while let Some(name) = names.get(&dir).filter(|_| seen.insert(dir)) {
-            path.push(name);
-            dir = name.owner.dir();
-        }
-        let ring = path.into_iter().skip_while(|name| name.inode != dir);
-        found.extend(ring.max_by_key(|name| created(name)));
-    }
-    found
 }

@@ -2,95 +2,112 @@
 //!
 //! Most files have one owner, on their own shard. For these, only the inode number is kept.
 
-use std::collections::BTreeMap;
+use std::io;
 
 use eggs_proto::audit::{
     AuditPage, Claim, Finding, FindingCode, HeldLock, PresentInode, RepairStep, ShardRepair,
 };
 use eggs_proto::{BlockId, InodeId, ShardId};
 
-/// The pages of one shard.
-#[derive(Debug, Default)]
-pub struct ShardJoin {
-    claims: BTreeMap<InodeId, Vec<Claim>>,
-    inodes: Vec<PresentInode>,
-    locks: Vec<HeldLock>,
-    blocks: Vec<(BlockId, InodeId)>,
-}
+use crate::join::{InodeFact, InodeFacts};
+use crate::merge_sort::MergeSort;
+use crate::{Join, ScratchSpace};
 
-/// The data of one shard that is needed for the checks across shards.
-#[derive(Debug, Default)]
-pub struct Remainder {
-    /// Names of the remaining inodes, by inode.
-    pub(crate) claims: BTreeMap<InodeId, Vec<Claim>>,
-    /// Inodes that need a check across shards.
-    pub(crate) inodes: Vec<PresentInode>,
-    /// Files with the right names, sorted.
-    pub(crate) settled: Vec<InodeId>,
-    pub(crate) locks: Vec<HeldLock>,
+/// The pages of one shard. Its methods fail only if the [`ScratchSpace`] does.
+pub struct ShardJoin {
+    facts: MergeSort<InodeId, InodeFact>,
+    blocks: MergeSort<(BlockId, InodeId), ()>,
+    locks: Vec<HeldLock>,
 }
 
 impl ShardJoin {
+    /// Begins a join without pages.
+    pub const fn new(space: ScratchSpace) -> Self {
+        Self {
+            facts: MergeSort::new(space),
+            blocks: MergeSort::new(space),
+            locks: Vec::new(),
+        }
+    }
+
     /// Adds a page.
-    pub fn add(&mut self, page: AuditPage) {
-        for claim in page.claims {
-            self.claims.entry(claim.inode).or_default().push(claim);
-        }
-        self.inodes.extend(page.inodes);
+    pub fn add(&mut self, page: AuditPage) -> io::Result<()> {
         self.locks.extend(page.locks);
-        self.blocks.extend(page.blocks);
+        for claim in page.claims {
+            self.facts.push(claim.inode, InodeFact::Claim(claim))?;
+        }
+        for present in page.inodes {
+            self.facts
+                .push(inode_of(&present), InodeFact::Present(present))?;
+        }
+        (page.blocks.into_iter()).try_for_each(|pair| self.blocks.push(pair, ()))
     }
 
-    /// Runs the checks within the shard, after its last page. Returns the suspects, and the data
-    /// for the checks across shards.
-    pub fn finish(mut self, shard: ShardId) -> (Vec<Finding>, Remainder) {
-        let mut findings = Vec::new();
-        self.check_blocks(&mut findings);
-        let mut left = Remainder {
-            locks: self.locks,
-            ..Remainder::default()
-        };
-        for inode in self.inodes {
-            let PresentInode::Linked {
-                inode: id,
-                owners,
-                links,
-            } = inode
-            else {
-                left.inodes.push(inode);
+    /// Runs the checks within the shard, after its last page, and returns the suspects. `across`
+    /// gets what the checks across shards need.
+    pub fn finish(self, shard: ShardId, mut across: Option<&mut Join>) -> io::Result<Vec<Finding>> {
+        let mut findings = blocks_twice(self.blocks)?;
+        let mut sorted = self.facts.finish()?;
+        while let Some((inode, group)) = sorted.next_group()? {
+            let facts = InodeFacts::of(group);
+            let is_settled = check_owners(shard, &facts, &mut findings);
+            let Some(join) = &mut across else {
                 continue;
             };
-            let claims = self.claims.get(&id).map_or(&[][..], Vec::as_slice);
-            let owned: Vec<_> = claims.iter().filter(|claim| claim.owned).collect();
-            let locked = owned.iter().any(|claim| claim.lock.is_some());
-            if owned.len() != owners as usize && id.shard() == shard {
-                findings.push(miscounted(id, (owners, links), &owned));
+            if is_settled {
+                join.facts.push(inode, InodeFact::Settled)?;
+                continue;
             }
-            let one = owned.len() == 1 && links == 1;
-            if !locked && owned.len() == owners as usize && (one || are_links(&owned, links)) {
-                self.claims.remove(&id);
-                left.settled.push(id);
-            } else {
-                left.inodes.push(inode);
+            let claims = facts.claims.into_iter().map(InodeFact::Claim);
+            for fact in claims.chain(facts.present.map(InodeFact::Present)) {
+                join.facts.push(inode, fact)?;
             }
         }
-        left.settled.sort_unstable();
-        left.claims = self.claims;
-        (findings, left)
+        if let Some(join) = across {
+            join.locks.extend(self.locks);
+        }
+        Ok(findings)
     }
+}
 
-    fn check_blocks(&mut self, findings: &mut Vec<Finding>) {
-        self.blocks.sort_unstable();
-        for pair in self.blocks.windows(2) {
-            let [(block, first), (other, second)] = pair else {
-                continue;
-            };
-            if block == other {
-                let detail = format!("in {first} and {second}");
-                let finding = Finding::new(FindingCode::BlockTwice, detail);
-                findings.push(finding.of_block(*block).of_inode(*first));
-            }
+/// Returns true if the inode is a file with the right names, all on this shard.
+fn check_owners(shard: ShardId, facts: &InodeFacts, findings: &mut Vec<Finding>) -> bool {
+    let Some(PresentInode::Linked {
+        inode,
+        owners,
+        links,
+    }) = facts.present
+    else {
+        return false;
+    };
+    let owned: Vec<_> = facts.claims.iter().filter(|claim| claim.owned).collect();
+    let locked = owned.iter().any(|claim| claim.lock.is_some());
+    if owned.len() != owners as usize && inode.shard() == shard {
+        findings.push(miscounted(inode, (owners, links), &owned));
+    }
+    let one = owned.len() == 1 && links == 1;
+    !locked && owned.len() == owners as usize && (one || are_links(&owned, links))
+}
+
+fn blocks_twice(blocks: MergeSort<(BlockId, InodeId), ()>) -> io::Result<Vec<Finding>> {
+    let (mut findings, mut last) = (Vec::new(), None);
+    for record in blocks.finish()? {
+        let ((block, second), ()) = record?;
+        if let Some((_, first)) = last.replace((block, second)).filter(|it| it.0 == block) {
+            let detail = format!("in {first} and {second}");
+            let finding = Finding::new(FindingCode::BlockTwice, detail);
+            findings.push(finding.of_block(block).of_inode(first));
         }
+    }
+    Ok(findings)
+}
+
+const fn inode_of(present: &PresentInode) -> InodeId {
+    match present {
+        PresentInode::Linked { inode, .. }
+        | PresentInode::Directory { inode, .. }
+        | PresentInode::CrossLinked { inode, .. }
+        | PresentInode::Removed { inode } => *inode,
     }
 }
 

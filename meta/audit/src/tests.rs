@@ -10,7 +10,8 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::SnapshotKey;
 use eggs_proto::{BlockId, InodeId, InodeKind, Name, ShardId, Time, TransactionId};
 
-use crate::{Join, LOOKS, ShardJoin, Suspects};
+use crate::loops::{LoopSearch, newest_of_each_loop};
+use crate::{Join, LOOKS, ScratchSpace, ShardJoin, Suspects};
 
 const T: TransactionId = TransactionId(7);
 const ROOT: InodeId = InodeId::ROOT;
@@ -107,10 +108,10 @@ impl World {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        let mut join = Join::default();
+        let mut join = Join::new(ScratchSpace::MEMORY);
         let mut findings = Vec::new();
         for shard in 0..4 {
-            let mut of_shard = ShardJoin::default();
+            let mut of_shard = ShardJoin::new(ScratchSpace::MEMORY);
             let here = |inode: InodeId| inode.shard() == ShardId(shard);
             let inode = |present: &&PresentInode| match present {
                 PresentInode::Linked { inode, .. }
@@ -118,29 +119,29 @@ impl World {
                 | PresentInode::CrossLinked { inode, .. }
                 | PresentInode::Removed { inode } => here(*inode),
             };
-            of_shard.add(AuditPage {
-                claims: self
-                    .claims
-                    .iter()
-                    .filter(|c| here(c.owner.dir()))
-                    .cloned()
-                    .collect(),
-                inodes: self.inodes.iter().filter(inode).copied().collect(),
-                locks: self
-                    .locks
-                    .iter()
-                    .filter(|l| here(l.name.dir))
-                    .cloned()
-                    .collect(),
-                blocks: self.blocks.iter().filter(|b| here(b.1)).copied().collect(),
-                ..AuditPage::default()
-            });
-            let (found, left) = of_shard.finish(ShardId(shard));
-            findings.extend(found);
-            join.add_shard(left);
+            of_shard
+                .add(AuditPage {
+                    claims: self
+                        .claims
+                        .iter()
+                        .filter(|c| here(c.owner.dir()))
+                        .cloned()
+                        .collect(),
+                    inodes: self.inodes.iter().filter(inode).copied().collect(),
+                    locks: self
+                        .locks
+                        .iter()
+                        .filter(|l| here(l.name.dir))
+                        .cloned()
+                        .collect(),
+                    blocks: self.blocks.iter().filter(|b| here(b.1)).copied().collect(),
+                    ..AuditPage::default()
+                })
+                .unwrap();
+            findings.extend(of_shard.finish(ShardId(shard), Some(&mut join)).unwrap());
         }
-        join.add_cdc(self.cdc.clone());
-        findings.extend(join.finish());
+        join.add_cdc(self.cdc.clone()).unwrap();
+        findings.extend(join.finish().unwrap());
         findings
     }
 
@@ -418,5 +419,23 @@ fn each_name_of_a_linked_file_is_counted_on_its_shard() {
         world.inodes.push(linked(owners, away));
         let codes: Vec<_> = world.findings().iter().map(|found| found.code).collect();
         assert_eq!(codes, [Code::FileOwners], "{owners} {away}");
+    }
+}
+
+/// Tries every way in which five directories can have their names in each other, or in the root.
+#[test]
+fn the_search_on_streams_finds_the_same_loops_as_a_walk() {
+    for choice in 0..6u64.pow(5) {
+        let parent = |n: u32| choice / 6u64.pow(n) % 6;
+        let names = (0..5).map(|n| named(dir(1, parent(n)), "d", dir(1, u64::from(n) + 1)));
+        let mut search = LoopSearch::new(ScratchSpace::MEMORY);
+        names
+            .clone()
+            .for_each(|name| search.add_name(name).unwrap());
+        let mut found = search.finish().unwrap();
+        let mut expected = newest_of_each_loop(&names.map(|name| (name.inode, name)).collect());
+        found.sort();
+        expected.sort();
+        assert_eq!(found, expected, "{choice}");
     }
 }

@@ -6,6 +6,7 @@
 //! | counters | `usage` | [`ShardCounters`](crate::records::ShardCounters) |
 //! | counters | `recount` | [`RunningRecount`](crate::state::RunningRecount), if there is one |
 //! | counters | `relinks` | the number of relinked extents, if there are any |
+//! | counters | `journal` | [`JournalHead`](crate::state::JournalHead) |
 //! | inodes | inode | [`InodeRecord`](crate::records::InodeRecord) |
 //! | dentries | directory, hash, name | [`DentryRecord`](crate::records::DentryRecord) |
 //! | snapshots | directory, hash, name, 0, created |
@@ -25,6 +26,7 @@
 //! | locks | bucket | [`LockBucket`](crate::records::LockBucket) |
 //! | drafts | directory or file | [`DraftList`](crate::state::DraftList) |
 //! | loans | directory | [`LoanRecord`](crate::state::LoanRecord) |
+//! | journal | slot | a directory whose snapshots have changed, and when |
 //! | forwards | a fresh block number | [`ForwardRecord`](crate::state::ForwardRecord) |
 //! | names | directory, 0, name, and `/` for a directory | empty |
 //! | names | directory, 1, name, 0, created | empty |
@@ -78,6 +80,8 @@ pub const FORWARDS: Table = Table(34);
 pub const NAMES: Table = Table(35);
 /// Loans of directories.
 pub const LOANS: Table = Table(36);
+/// The directories whose snapshots have changed last.
+pub const JOURNAL: Table = Table(37);
 
 /// Written only by the tests of upgrades.
 #[cfg(feature = "next-level")]
@@ -107,6 +111,7 @@ pub const TABLES: &[TableSpec] = &[
     spec(FORWARDS, "forwards"),
     spec(NAMES, "names"),
     spec(LOANS, "loans"),
+    spec(JOURNAL, "journal"),
     #[cfg(feature = "next-level")]
     spec(NEXT_LEVEL, "next_level"),
 ];
@@ -121,6 +126,8 @@ pub const USAGE: &[u8] = b"usage";
 pub const RECOUNT: &[u8] = b"recount";
 /// The number of relinked extents, in [`COUNTERS`].
 pub const RELINKS: &[u8] = b"relinks";
+/// The end of the journal, in [`COUNTERS`].
+pub const JOURNAL_HEAD: &[u8] = b"journal";
 /// The counter of the shard's first block, in [`COUNTERS`].
 pub const FIRST_BLOCK: &[u8] = b"first_block";
 
@@ -223,6 +230,11 @@ pub fn reference(file: InodeId, reference: ReferenceId) -> [u8; 16] {
 /// Key of a row of advisory locks.
 pub const fn lock_bucket(bucket: u16) -> [u8; 2] {
     bucket.to_be_bytes()
+}
+
+/// Key of a slot of the journal.
+pub const fn journal_slot(slot: u16) -> [u8; 2] {
+    slot.to_be_bytes()
 }
 
 /// Key of an extended attribute.

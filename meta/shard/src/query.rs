@@ -69,9 +69,11 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
         Q::VisitDirectories { after, limit } => {
             queries::visit_inodes::directories(read, *after, *limit)
         }
-        Q::VisitSnapshotDirectories { after, limit } => {
-            queries::visit_inodes::with_snapshots(read, *after, *limit)
-        }
+        Q::VisitSnapshotDirectories {
+            after,
+            limit,
+            since,
+        } => queries::visit_inodes::with_snapshots(read, *since, *after, *limit),
         Q::VisitFiles { after, limit } => queries::visit_inodes::files(read, *after, *limit),
         Q::VisitGarbage { after, limit } => match context.origin {
             PeerRole::Client => Err(Refusal::Forbidden.into()),

@@ -61,7 +61,9 @@ impl AdministrativeAct {
             | RegistryRequest::RateShare { .. }
             | RegistryRequest::Identities
             | RegistryRequest::Map { .. }
-            | RegistryRequest::Keys
+            | RegistryRequest::MapPart(_)
+            | RegistryRequest::Damage { .. }
+            | RegistryRequest::Keys { .. }
             | RegistryRequest::RegisterNode { .. }
             | RegistryRequest::ClaimLocation { .. }
             | RegistryRequest::Reviews
@@ -74,7 +76,7 @@ impl AdministrativeAct {
             | RegistryRequest::Pace { .. }
             | RegistryRequest::Describe { .. }
             | RegistryRequest::Activity { .. }
-            | RegistryRequest::Disks
+            | RegistryRequest::Disks { .. }
             | RegistryRequest::Succeed { .. }
             | RegistryRequest::Confirm { .. }
             | RegistryRequest::Schemes { .. }

@@ -10,8 +10,8 @@ use eggs_host::{NameBinding, ProcessIdentity, RecoveryAgent, not_read};
 use eggs_machine::StoreRead;
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};
 use eggs_proto::registry::{
-    DiskPace, RegistryReply, RegistryRequest, SCHEMES_MAX, SchemeInUse, SpaceLevel, SpaceReport,
-    Succession,
+    DiskPace, RegistryReply, RegistryRequest, SCHEMES_MAX, SchemeInUse, ServiceReport, SpaceLevel,
+    SpaceReport, Succession,
 };
 use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{
@@ -285,7 +285,9 @@ async fn answer(
     match request {
         RegistryRequest::Clock { report } => crate::clock_reports::answer(replica, report),
         RegistryRequest::Health => queries::cluster_health(replica, deadline).await,
-        RegistryRequest::Disks => queries::disks(replica, deadline).await,
+        RegistryRequest::Disks { after } => queries::disks(replica, after, deadline).await,
+        RegistryRequest::MapPart(part) => map_requests::answer_part(replica, part, deadline).await,
+        RegistryRequest::Damage { reporter } => note_damage(replica, reporter),
         RegistryRequest::Pace { node, disks } => note_pace(replica, node, disks),
         RegistryRequest::Describe {
             id,
@@ -299,7 +301,7 @@ async fn answer(
             leader_only(replica)?;
             chronicle::receive_report(replica, node, report)
         }
-        RegistryRequest::Keys => queries::keys(replica, deadline).await,
+        RegistryRequest::Keys { services } => queries::keys(replica, services, deadline).await,
         RegistryRequest::RegisterNode {
             id,
             node,
@@ -598,15 +600,36 @@ fn note_pace(replica: &Replica, node: NodeId, disks: Vec<DiskPace>) -> RegistryO
     if disks.len() > SERVICES_PER_NODE_MAX {
         return Err(CallError::Refused(Refusal::Invalid(InvalidArgument::List)));
     }
+    accept_reporter(replica, node, &[])?;
+    replica.paces.put(node, disks);
+    Ok(RegistryReply::Done)
+}
+
+/// Notes a block server that knows of damage, or lists those for a collector.
+fn note_damage(replica: &Replica, reporter: Option<NodeId>) -> RegistryOutcome {
+    let Some(node) = reporter else {
+        leader_only(replica)?;
+        return Ok(RegistryReply::Nodes(replica.damage.recent(Instant::now())));
+    };
+    accept_reporter(replica, node, &[])?;
+    replica.damage.put(node, Instant::now());
+    Ok(RegistryReply::Nodes(Vec::new()))
+}
+
+/// The leader keeps reports in memory, but only those of registered processes and disks.
+fn accept_reporter(
+    replica: &Replica,
+    node: NodeId,
+    disks: &[ServiceReport],
+) -> Result<(), CallError> {
     leader_only(replica)?;
     let known = replica
         .group
-        .read_local(|store| is_registered(store, node, &[]));
+        .read_local(|store| is_registered(store, node, disks));
     if !known.map_err(|fault| queries::unreadable(&fault))? {
         return Err(CallError::Refused(Refusal::NotFound));
     }
-    replica.paces.put(node, disks);
-    Ok(RegistryReply::Done)
+    Ok(())
 }
 
 fn leader_only(replica: &Replica) -> Result<(), CallError> {
@@ -625,13 +648,7 @@ fn heartbeat(replica: &Replica, beat: Beat) -> RegistryOutcome {
     if beat.leads.len() > GROUPS_MAX || beat.services.len() > SERVICES_PER_NODE_MAX {
         return Err(CallError::Refused(Refusal::Invalid(InvalidArgument::List)));
     }
-    leader_only(replica)?;
-    let known = replica
-        .group
-        .read_local(|store| is_registered(store, beat.node, &beat.services));
-    if !known.map_err(|fault| queries::unreadable(&fault))? {
-        return Err(CallError::Refused(Refusal::NotFound));
-    }
+    accept_reporter(replica, beat.node, &beat.services)?;
     replica.beats.put(beat);
     Ok(RegistryReply::Done)
 }

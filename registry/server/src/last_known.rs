@@ -9,10 +9,10 @@ use crate::queries::unreadable;
 use crate::remedies::ProcessManager;
 use crate::replica::Replica;
 
-/// The applied map, and whether this process hears a quorum of the registry.
+/// The first page of the applied map, and whether this process hears a quorum of the registry.
 pub(crate) async fn last_known(node: &Node, replica: &Replica) -> RegistryOutcome {
     let view = replica.group.read_local(ClusterView::read);
-    let map = view.map_err(|fault| unreadable(&fault))?.map;
+    let map = view.map_err(|fault| unreadable(&fault))?.map.first_page();
     let mut heard = node.heard_peers();
     heard.push(node.id());
     let survey = replica.group.survey().await;

@@ -18,6 +18,7 @@ mod authority;
 mod chronicle;
 mod clock_reports;
 mod config;
+mod damage_reporters;
 mod dashboard_access;
 mod data_news;
 mod disk_latencies;

@@ -6,8 +6,11 @@ use std::time::Instant;
 use bytes::Bytes;
 use eggs_host::not_read;
 use eggs_proto::registry::RegistryReply;
-use eggs_proto::{AccessRight, CallError, ClientIdentity, Epoch, Quota, encode};
-use eggs_registry_state::{RegistryOutcome, map_changes};
+use eggs_proto::{
+    AccessRight, CallError, ClientIdentity, Epoch, InvalidArgument, MapPart, NAMED_ENTRIES_MAX,
+    Quota, Refusal, encode,
+};
+use eggs_registry_state::{RegistryOutcome, map_changes, named_entries};
 
 use crate::queries::unreadable;
 use crate::replica::Replica;
@@ -27,7 +30,6 @@ pub(crate) async fn answer(
     let changes = group.read_at(point.map_err(not_read)?, |store| {
         known.map_or(Ok(None), |known| map_changes(store, known, known_fills))
     });
-    let being_replaced = || CallError::Unavailable("a checkpoint is being installed".into());
     let changes = changes.ok_or_else(being_replaced)?;
     if let Some(mut changes) = changes.map_err(|fault| unreadable(&fault))? {
         if (Some(changes.epoch), changes.fill_epoch) == (known, known_fills) {
@@ -41,7 +43,7 @@ pub(crate) async fn answer(
     }
     let whole = replica.answer_from_view(move |shared| {
         let whole = || {
-            let mut map = shared.view.map.clone();
+            let mut map = shared.view.map.first_page();
             map.quotas.retain(&is_shown);
             encoded(RegistryReply::Map(map))
         };
@@ -52,6 +54,35 @@ pub(crate) async fn answer(
         }
     });
     whole.await
+}
+
+/// Returns a further page of the map, or named entries.
+pub(crate) async fn answer_part(
+    replica: &Arc<Replica>,
+    part: MapPart,
+    deadline: Instant,
+) -> RegistryOutcome {
+    let point = replica.group.ready_to_read_anywhere(deadline).await;
+    let point = point.map_err(not_read)?;
+    let entries = match part {
+        MapPart::After { node, service } => {
+            let page = replica.answer_from_view(move |it| it.view.map.page_after(node, service));
+            page.await?
+        }
+        MapPart::Named { nodes, services } => {
+            if nodes.len().max(services.len()) > NAMED_ENTRIES_MAX {
+                return Err(Refusal::Invalid(InvalidArgument::List).into());
+            }
+            let read = (replica.group).read_at(point, |it| named_entries(it, &nodes, &services));
+            let read = read.ok_or_else(being_replaced)?;
+            read.map_err(|fault| unreadable(&fault))?
+        }
+    };
+    Ok(RegistryReply::MapChanges(entries))
+}
+
+fn being_replaced() -> CallError {
+    CallError::Unavailable("a checkpoint is being installed".into())
 }
 
 fn encoded(reply: RegistryReply) -> Bytes {

@@ -34,7 +34,9 @@ pub(crate) fn permits(holder: &CertificateHolder, request: &RegistryRequest) -> 
         CertificateHolder::Identity(_) => {
             matches!(
                 request,
-                RegistryRequest::Map { .. } | RegistryRequest::RateShare { .. }
+                RegistryRequest::Map { .. }
+                    | RegistryRequest::MapPart(_)
+                    | RegistryRequest::RateShare { .. }
             )
         }
         CertificateHolder::Operator
@@ -56,7 +58,8 @@ fn permits_member(holder: &CertificateHolder, request: &RegistryRequest) -> bool
     match request {
         R::Map { .. }
         | R::Health
-        | R::Disks
+        | R::MapPart(_)
+        | R::Disks { .. }
         | R::Reviews
         | R::Data
         | R::Work
@@ -90,7 +93,11 @@ fn permits_member(holder: &CertificateHolder, request: &RegistryRequest) -> bool
             (holder, request),
             (CertificateHolder::Client(_), DashboardRequest::IssueCode(_))
         ),
-        R::Keys => has_role(&[Shard]),
+        R::Keys { .. } => has_role(&[Shard]),
+        R::Damage { reporter } => match reporter {
+            Some(node) => has_role(&[Blocks]) && is(node),
+            None => has_role(&[Gc]),
+        },
         R::NoteData { .. } => has_role(&[Shard, Gc]),
         R::ReportWork { node, .. } => has_role(&[Gc]) && is(node),
         R::Reviewed { .. }

@@ -7,7 +7,9 @@ use eggs_host::not_read;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::registry::RegistryReply;
 use eggs_proto::settings::{ClusterSettings, RateLimits};
-use eggs_proto::{CallError, Time};
+use eggs_proto::{
+    BlockServiceId, CallError, InvalidArgument, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, Refusal, Time,
+};
 use eggs_registry_state::{
     RegistryOutcome, client_identities, fill_epoch, health, map_version, observed_time,
     service_keys, upgrade_status,
@@ -38,10 +40,17 @@ pub(crate) async fn confirm(replica: &Replica, deadline: Instant) -> RegistryRep
     heard.await.unwrap_or(RegistryReply::Done)
 }
 
-/// The keys of all block services.
-pub(crate) async fn keys(replica: &Replica, deadline: Instant) -> RegistryOutcome {
+/// The keys of some block services.
+pub(crate) async fn keys(
+    replica: &Replica,
+    services: Vec<BlockServiceId>,
+    deadline: Instant,
+) -> RegistryOutcome {
+    if services.len() > NAMED_ENTRIES_MAX {
+        return Err(Refusal::Invalid(InvalidArgument::List).into());
+    }
     linearizable(replica, deadline, |store| {
-        Ok(RegistryReply::Keys(service_keys(store)?))
+        Ok(RegistryReply::Keys(service_keys(store, services)?))
     })
     .await
 }
@@ -82,12 +91,18 @@ pub(crate) async fn data(replica: &Replica, deadline: Instant) -> RegistryOutcom
     .await
 }
 
-/// Latencies, errors and reasons of all disks.
-pub(crate) async fn disks(replica: &Replica, deadline: Instant) -> RegistryOutcome {
-    linearizable(replica, deadline, |store| {
-        Ok(RegistryReply::Disks(eggs_registry_state::disks(store)?))
-    })
-    .await
+/// Latencies, errors and reasons of a page of disks.
+pub(crate) async fn disks(
+    replica: &Arc<Replica>,
+    after: Option<BlockServiceId>,
+    deadline: Instant,
+) -> RegistryOutcome {
+    let ready = replica.group.ready_to_read(deadline).await;
+    ready.map_err(not_read)?;
+    let page = replica.answer_from_view(move |SharedView { view, .. }| {
+        RegistryReply::Disks(view.disks_after(after).take(PAGE_DISKS_MAX).collect())
+    });
+    page.await
 }
 
 /// The level of the cluster, and the versions of its processes.

@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use crate::activity_reports::ActivityReports;
 use crate::clock_reports::ClockReports;
 use crate::config::UnknownProcess;
+use crate::damage_reporters::DamageReporters;
 use crate::disk_latencies::PendingLatencies;
 use crate::heartbeats::PendingHeartbeats;
 use crate::rate_shares::RateShares;
@@ -37,6 +38,7 @@ pub(crate) struct Replica {
     pub judge_every: Duration,
     pub slow: SlowRules,
     pub work: WorkReports,
+    pub damage: DamageReporters,
     pub activity: ActivityReports,
     pub shares: RateShares,
     pub clocks: ClockReports,

@@ -182,6 +182,7 @@ async fn begin(
         observe_every: config.observe_every,
         paces: PendingLatencies::default(),
         work: Default::default(),
+        damage: Default::default(),
         activity: Default::default(),
         shares: Default::default(),
         views: Default::default(),

@@ -17,8 +17,7 @@ use parking_lot::Mutex;
 use crate::queries::unreadable;
 use crate::replica::Replica;
 
-/// A cluster with more disks uses each view for [`KEPT`].
-const SMALL_DISKS_MAX: usize = 1000;
+/// A cluster that is not small uses each view for so long.
 const KEPT: Duration = Duration::from_secs(1);
 
 /// The last view of a large cluster.
@@ -46,7 +45,7 @@ impl Replica {
             map_reply: OnceLock::new(),
             status_page: OnceLock::new(),
         });
-        if shared.view.map.services.len() > SMALL_DISKS_MAX {
+        if !shared.view.map.is_small() {
             *cached = Some((shared.clone(), Instant::now()));
         }
         Ok(shared)

@@ -25,6 +25,8 @@ const DISKS_FAILED_MS: u64 = 20_000;
 const DEGRADED_WRITE_MS: u64 = 20_000;
 /// A report of unreachable servers counts for so long. Collectors repeat it.
 const UNREACHABLE_MS: u64 = 20_000;
+/// A shorter period of the scrub counts as this one.
+const SCRUB_PERIOD_MS_MIN: u64 = 3_600_000;
 /// A new cluster that stores blocks has so long to get its first collector.
 const FIRST_COLLECTOR_MS: u64 = 120_000;
 
@@ -49,6 +51,10 @@ pub(crate) struct DataRecord {
     pub degraded_write_ms: Option<u64>,
     /// The latest date from which the cluster has stepped back. Files may have dates up to it.
     pub stepped_back_from: Time,
+    /// Like `scrubbed`, in observed time, which a wrong clock does not move.
+    pub scrubbed_ms: Vec<u64>,
+    /// The period of the scrub that a collector has reported last.
+    pub scrub_period_ms: Option<u64>,
 }
 
 impl Stored for DamageRecord {
@@ -61,6 +67,17 @@ impl Stored for DataRecord {
 impl DataRecord {
     pub(crate) fn read(store: &dyn StoreRead) -> Result<Self, Fault> {
         Ok(tables::get(store, DATA, ())?.unwrap_or_default())
+    }
+
+    /// For how long a shard has not been scrubbed, if that is more than two periods. One period is
+    /// too tight: the collector starts once in a period, and takes longer when the data grows.
+    fn scrub_overdue_ms(&self, observed_ms: u64) -> Option<u64> {
+        let limit_ms = self
+            .scrub_period_ms?
+            .max(SCRUB_PERIOD_MS_MIN)
+            .saturating_mul(2);
+        let oldest_ms = self.scrubbed_ms.iter().copied().min().unwrap_or(0);
+        Some(observed_ms.saturating_sub(oldest_ms)).filter(|age_ms| *age_ms > limit_ms)
     }
 
     /// The schemes and classes that the policies of the root directory ask for.
@@ -100,6 +117,8 @@ pub struct DataView {
     pub has_degraded_write: bool,
     /// Files may have dates up to this one, if it is in the future.
     pub stepped_back_from: Time,
+    /// Milliseconds for which a shard has not been scrubbed, if that is too long.
+    pub scrub_overdue_ms: Option<u64>,
 }
 
 impl DataView {
@@ -130,6 +149,7 @@ impl DataView {
             refused: refused(store, &record, map, cluster.observed_ms)?,
             root_schemes: record.root_schemes(),
             stepped_back_from: record.stepped_back_from,
+            scrub_overdue_ms: record.scrub_overdue_ms(cluster.observed_ms),
             status: sum(shards, &record),
         })
     }

@@ -64,7 +64,7 @@ pub use limits::{
     SUCCESSION_PAUSE_MS,
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
-pub use map_log::map_changes;
+pub use map_log::{map_changes, named_entries};
 pub use ops::settings;
 pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
 pub use ops::{NameContender, is_granted, reviews};
@@ -74,7 +74,7 @@ pub use schemes::{ClassNeeds, SchemeNeeds};
 pub use tables::TABLES;
 pub use totals::{ClassTotals, ClusterTotals};
 pub use view::{
-    ClusterView, NodeCondition, address_of, client_identities, client_identity, disks, fill_epoch,
+    ClusterView, NodeCondition, address_of, client_identities, client_identity, fill_epoch,
     is_bound, is_registered, map_version, members, observed_time, schemes_need_note, service_keys,
     space_of, upgrade_status,
 };

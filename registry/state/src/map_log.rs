@@ -90,18 +90,36 @@ pub fn map_changes(
             }
         }
     }
+    Ok(Some(MapChanges {
+        fill_epoch: known_fills.map(|_| cluster.fill_epoch),
+        ..read_entries(store, changed)?
+    }))
+}
+
+/// Returns the current entries of these processes and disks.
+pub fn named_entries(
+    store: &dyn StoreRead,
+    nodes: &[NodeId],
+    services: &[BlockServiceId],
+) -> Result<MapChanges, Fault> {
+    let nodes = nodes.iter().copied().map(MapEntry::Node);
+    let services = services.iter().copied().map(MapEntry::Service);
+    read_entries(store, nodes.chain(services).collect())
+}
+
+fn read_entries(store: &dyn StoreRead, entries: BTreeSet<MapEntry>) -> Result<MapChanges, Fault> {
+    let cluster: ClusterRecord = tables::get(store, CLUSTER, ())?.unwrap_or_default();
     let level: Option<LevelRecord> = tables::get(store, LEVEL, ())?;
     let mut changes = MapChanges {
         epoch: cluster.epoch,
-        fill_epoch: known_fills.map(|_| cluster.fill_epoch),
         time: cluster.time,
         level: level.unwrap_or_default().level,
         ..MapChanges::default()
     };
-    for entry in changed {
+    for entry in entries {
         add_entry(store, &cluster, entry, &mut changes)?;
     }
-    Ok(Some(changes))
+    Ok(changes)
 }
 
 fn add_entry(

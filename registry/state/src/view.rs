@@ -118,6 +118,24 @@ impl ClusterView {
         Ok(view)
     }
 
+    /// Latencies, errors and reasons of the disks after this one, in order.
+    pub fn disks_after(
+        &self,
+        after: Option<BlockServiceId>,
+    ) -> impl Iterator<Item = DiskCondition> {
+        let known = (self.map.services).partition_point(|info| Some(info.service) <= after);
+        let all = self.map.services.iter().zip(&self.services);
+        all.skip(known).map(|(info, condition)| DiskCondition {
+            pace: DiskPace {
+                service: info.service,
+                reads: condition.latency.reads,
+                writes: condition.latency.writes,
+            },
+            io_errors: condition.io_errors,
+            reason: condition.reason(),
+        })
+    }
+
     /// The liveness of a process; `None` if it never registered.
     pub fn node(&self, node: NodeId) -> Option<NodeCondition> {
         let at = self
@@ -214,13 +232,17 @@ pub fn observed_time(store: &dyn StoreRead) -> Result<Time, Fault> {
     Ok(Time(cluster.observed_ms))
 }
 
-/// The keys of all block services, for servers only.
-pub fn service_keys(store: &dyn StoreRead) -> Result<Vec<(BlockServiceId, ServiceKey)>, Fault> {
-    let keys: Vec<(_, KeyRecord)> = tables::list(store, KEYS)?;
-    Ok(keys
-        .into_iter()
-        .map(|(service, KeyRecord(key))| (service, key))
-        .collect())
+/// The keys of those block services that are registered, for servers only.
+pub fn service_keys(
+    store: &dyn StoreRead,
+    services: impl IntoIterator<Item = BlockServiceId>,
+) -> Result<Vec<(BlockServiceId, ServiceKey)>, Fault> {
+    let mut keys = Vec::new();
+    for service in services {
+        let known: Option<KeyRecord> = tables::get(store, KEYS, service)?;
+        keys.extend(known.map(|KeyRecord(key)| (service, key)));
+    }
+    Ok(keys)
 }
 
 /// All client identities, in any order. Each has the expiry of its last credential to expire.
@@ -249,20 +271,6 @@ pub fn address_of(store: &dyn StoreRead, node: NodeId) -> Result<Option<String>,
 pub fn is_bound(store: &dyn StoreRead, node: NodeId) -> Result<bool, Fault> {
     let known: Option<IdentityRecord> = tables::get(store, IDENTITIES, node)?;
     Ok(known.is_some())
-}
-
-/// Latencies, errors and reasons of all disks.
-pub fn disks(store: &dyn StoreRead) -> Result<Vec<DiskCondition>, Fault> {
-    let condition = |(service, record): (BlockServiceId, ServiceRecord)| DiskCondition {
-        pace: DiskPace {
-            service,
-            reads: record.condition.latency.reads,
-            writes: record.condition.latency.writes,
-        },
-        io_errors: record.condition.io_errors,
-        reason: record.condition.reason(),
-    };
-    Ok(services::list(store)?.into_iter().map(condition).collect())
 }
 
 /// The voters of a group and their version; `None` if no replica reported them.

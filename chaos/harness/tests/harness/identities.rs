@@ -189,7 +189,11 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
     };
     denied(thief.shard_change(dir.shard(), unlink).await, "unlink")?;
     denied(thief.cdc_status().await, "the coordinator")?;
-    let keys = thief.registry::<RegistryReply>(RegistryRequest::Keys).await;
+    let keys = thief
+        .registry::<RegistryReply>(RegistryRequest::Keys {
+            services: Vec::new(),
+        })
+        .await;
     denied(keys, "keys of disks")?;
 
     let extents = operator.extents(file).await?;

@@ -62,7 +62,7 @@ impl Client {
     /// Fetches what decides whether blocks are safe.
     pub async fn disk_facts(&self) -> Result<DiskFacts, ClientError> {
         let reviews: Vec<DiskReview> = self.registry(RegistryRequest::Reviews).await?;
-        let mut facts = DiskFacts::of(self.reload_map().await?);
+        let mut facts = DiskFacts::of(self.refresh_silences().await?);
         for review in reviews.iter().filter(|review| review.is_moved) {
             facts.add_moved_disk(review.service);
         }

@@ -79,19 +79,16 @@ impl Client {
                 }
             };
             if suspects.are_open() {
-                let mut pass = AuditPass::take(self, &all, size).await?;
-                if scope == FsckScope::Everything {
-                    pass.audit_cdc(self).await?;
-                }
+                let mut pass = AuditPass::take(self, &all, size, Some(scope)).await?;
                 certain.append(&mut pass.certain);
                 unverified.retain(|shard| pass.moved.contains(shard));
                 checked = Checked {
                     looks: checked.looks + 1,
                     ..pass.checked
                 };
-                suspects.look(pass.suspects(scope));
+                suspects.look(pass.suspects(self).await?);
             } else {
-                let mut pass = AuditPass::take(self, &unverified, size).await?;
+                let mut pass = AuditPass::take(self, &unverified, size, None).await?;
                 certain.append(&mut pass.certain);
                 unverified.retain(|shard| pass.moved.contains(shard));
                 checked.looks += 1;

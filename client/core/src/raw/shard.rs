@@ -59,11 +59,20 @@ impl Inner {
         query: ShardQuery,
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
-        if let Some(places) = &self.places {
-            let reply = self.placed_query(shard, &query, deadline).await?;
-            places.learn(&query, &reply);
-            return Ok(reply);
-        }
+        let Some(places) = &self.places else {
+            return self.unplaced_query(shard, query, deadline).await;
+        };
+        let reply = self.placed_query(shard, &query, deadline).await?;
+        places.learn(&query, &reply);
+        Ok(reply)
+    }
+
+    async fn unplaced_query(
+        &self,
+        shard: ShardId,
+        query: ShardQuery,
+        deadline: Deadline,
+    ) -> Result<ShardReply, ClientError> {
         let is_audit = matches!(
             query,
             ShardQuery::Audit { .. } | ShardQuery::AuditTrees { .. }
@@ -93,8 +102,8 @@ impl Inner {
         self.call_unlocked(&call, deadline).await
     }
 
-    /// Sends a query of a restricted client to the leader, which may have to know where the file
-    /// is.
+    /// Sends a query of a restricted client with the place of its file, if the leader may have to
+    /// know that.
     async fn placed_query(
         &self,
         shard: ShardId,
@@ -102,10 +111,10 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
         let query = query.clone();
-        let request = match subject(&query).and_then(|file| self.place_of(file)) {
-            Some(place) => ShardRequest::QueryPlaced { place, query },
-            None => ShardRequest::Query(query),
+        let Some(place) = subject(&query).and_then(|file| self.place_of(file)) else {
+            return self.unplaced_query(shard, query, deadline).await;
         };
+        let request = ShardRequest::QueryPlaced { place, query };
         let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         self.call_unlocked(&call, deadline).await
     }

@@ -37,6 +37,8 @@ pub enum DataNews {
     DatesRepaired,
     /// A shard accepted an extent with missing blocks.
     DegradedWrite,
+    /// A collector scrubs everything once in so many milliseconds; `None` if it does not scrub.
+    ScrubPeriod(Option<u64>),
 }
 
 /// The damaged files of one shard.

@@ -16,8 +16,8 @@ use crate::upgrade::{Admission, ProgramVersion, UpgradeStatus};
 use crate::work::{WorkKind, WorkProgress, WorkStatus};
 use crate::{
     BlockServiceId, ClientIdentity, ClusterMap, Epoch, FailureDomainId, FeatureLevel, GroupId,
-    InodeId, IssuedIdentity, MapChanges, NodeId, QuotaLimits, RequestId, Scheme, ServiceKey,
-    ServiceState, StorageClass, Time, UnexpectedReply,
+    InodeId, IssuedIdentity, MapChanges, MapPart, NodeId, QuotaLimits, RequestId, Scheme,
+    ServiceKey, ServiceState, StorageClass, Time, UnexpectedReply,
 };
 
 /// A request to an `eggsshuckle` process. Any replica answers queries; the leader takes changes.
@@ -25,15 +25,18 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RegistryRequest {
     /// What the caller lacks of the cluster map. Linearizable, on any replica. → `Unchanged`,
-    /// `MapChanges`, or `Map` if the caller has none or a very old one
+    /// `MapChanges`, or the first page as `Map` if the caller has no map or a very old one
     Map {
         /// The epoch the caller has.
         known: Option<Epoch>,
         /// The version of its fill levels, if it wants newer ones.
         known_fills: Option<Epoch>,
     },
-    /// Servers only: keys of the block services. → `Keys`
-    Keys,
+    /// Servers only: keys of block services. Unknown ones are left out. → `Keys`
+    Keys {
+        /// At most [`NAMED_ENTRIES_MAX`](crate::NAMED_ENTRIES_MAX).
+        services: Vec<BlockServiceId>,
+    },
     /// Servers only: a process has started or changed its address. → `Done`
     RegisterNode {
         /// Names the change.
@@ -113,8 +116,12 @@ pub enum RegistryRequest {
         /// Its disks.
         disks: Vec<DiskPace>,
     },
-    /// What the registry knows of disks and the map does not say. → `Disks`
-    Disks,
+    /// What the registry knows of disks and the map does not say. → `Disks`, with at most
+    /// [`PAGE_DISKS_MAX`](crate::PAGE_DISKS_MAX)
+    Disks {
+        /// The last disk of the page before.
+        after: Option<BlockServiceId>,
+    },
     /// Servers only: the directory of a metadata process is lost or damaged; nobody may ever act as
     /// that process again, and a new directory gets a new name, to take its place under. Refused
     /// with `NotFound` if nobody ever acted as it, with `Exists` if it was replaced by a person or
@@ -338,6 +345,14 @@ pub enum RegistryRequest {
         id: RequestId,
         /// The request.
         request: DashboardRequest,
+    },
+    /// Some entries of the cluster map. Linearizable, on any replica. → `MapChanges`
+    MapPart(MapPart),
+    /// Servers only: the block servers that know of damaged blocks. The leader keeps them in
+    /// memory for a few seconds. → `Nodes`, which is empty for a reporter
+    Damage {
+        /// The sender, if it is such a block server.
+        reporter: Option<NodeId>,
     },
 }
 
@@ -608,6 +623,8 @@ pub enum RegistryReply {
     },
     /// What has changed in the cluster map.
     MapChanges(MapChanges),
+    /// Processes, in order.
+    Nodes(Vec<NodeId>),
 }
 
 variants! {
@@ -635,4 +652,6 @@ variants! {
     Position(Option<StorePosition>)
     Verdicts(ClaimVerdicts)
     Reviews(Vec<DiskReview>)
+    MapChanges(MapChanges)
+    Nodes(Vec<NodeId>)
 }

@@ -31,7 +31,7 @@ fn data_news() {
         ..ShardDamage::default()
     };
     pin!(
-        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesRepaired, DegradedWrite],
+        DataNews[Counted, Scrubbed, Refused, RootPolicies, OtherPolicy, BlockAbsent, Unreachable, DatesRepaired, DegradedWrite, ScrubPeriod],
         [
             DataNews::Counted(vec![(ShardId(7), damage)]),
             DataNews::Scrubbed(vec![ShardId(7)]),
@@ -42,6 +42,7 @@ fn data_news() {
             DataNews::Unreachable(Vec::new()),
             DataNews::DatesRepaired,
             DataNews::DegradedWrite,
+            DataNews::ScrubPeriod(Some(7)),
         ],
         expect![[r#"
             Counted 0001070102030101818680808080800800

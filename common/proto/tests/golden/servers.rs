@@ -412,11 +412,11 @@ fn registry() {
             LastKnown, NoteRecovery, LostProcesses,
             Data, NoteData,
             Clock, Certificates, ChangeCertificates,
-            Dashboard,
+            Dashboard, MapPart, Damage,
         ],
         [
             RegistryRequest::Map { known: Some(Epoch(1)), known_fills: None },
-            RegistryRequest::Keys,
+            RegistryRequest::Keys { services: vec![SERVICE] },
             RegistryRequest::RegisterNode {
                 id: ID, node, address: address.clone(), groups, services: vec![registration],
             },
@@ -430,7 +430,7 @@ fn registry() {
             RegistryRequest::Retire { id: ID, node },
             RegistryRequest::Space { id: ID, node, report: space },
             RegistryRequest::Pace { node, disks: vec![pace()] },
-            RegistryRequest::Disks,
+            RegistryRequest::Disks { after: Some(SERVICE) },
             RegistryRequest::Succeed { id: ID, node, was: Some(2), incarnation: 1 },
             RegistryRequest::Confirm { id: ID, node, incarnation: 1 },
             RegistryRequest::Schemes { id: ID, node, in_use: vec![in_use] },
@@ -465,6 +465,8 @@ fn registry() {
             RegistryRequest::Certificates,
             RegistryRequest::ChangeCertificates { id: ID, change: crate::certificates::USE_TOKEN },
             RegistryRequest::Dashboard { id: ID, request: sign_in::DashboardRequest::MetricsTokens },
+            RegistryRequest::MapPart(eggs_proto::MapPart::Named { nodes: vec![node], services: vec![SERVICE] }),
+            RegistryRequest::Damage { reporter: Some(node) },
         ],
         expect![[r#"
             Map 000101
@@ -582,7 +584,7 @@ fn registry() {
             LastKnown, LostProcesses,
             Data,
             Clock,
-            Grant, Grants, Heard, MapChanges,
+            Grant, Grants, Heard, MapChanges, Nodes,
         ],
         [
             RegistryReply::Done,
@@ -615,6 +617,7 @@ fn registry() {
             RegistryReply::Grants(vec![crate::dashboard::grant()]),
             RegistryReply::Heard { epoch: Epoch(1), fill_epoch: Epoch(3), date: eggs_proto::Time(2) },
             RegistryReply::MapChanges(eggs_proto::MapChanges { epoch: Epoch(1), fill_epoch: Some(Epoch(2)), quotas: Some(Vec::new()), ..Default::default() }),
+            RegistryReply::Nodes(vec![node]),
         ],
         expect![[r#"
             Done 00

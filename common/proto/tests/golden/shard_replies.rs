@@ -71,6 +71,12 @@ fn shard_replies() {
         now: Time(7),
         logged: Time(6),
         changed: FileTime(8),
+        counts: eggs_proto::shard::ChangeCounts {
+            snapshots: 9,
+            snapshot_policies: 10,
+            age_policies: 11,
+            moves: 12,
+        },
     };
     let entry = ListEntry {
         hash: NameHash(1),

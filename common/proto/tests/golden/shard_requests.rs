@@ -73,7 +73,7 @@ fn shard_queries() {
                 xattr: xattr_name(),
                 limit,
             }),
-            ShardQuery::VisitSnapshotDirectories { after, limit },
+            ShardQuery::VisitSnapshotDirectories { after, limit, since: Some(3) },
         ],
         expect![[r#"
             Lookup 008184808080808004016e

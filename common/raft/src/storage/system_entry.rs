@@ -6,6 +6,7 @@
 
 use bytes::{Bytes, BytesMut};
 use eggs_proto::Time;
+use eggs_proto::image::StateKey;
 use serde::{Deserialize, Serialize};
 
 use crate::types::Proposal;
@@ -13,11 +14,25 @@ use crate::types::Proposal;
 /// Read as a number of commands, this would be 2^32 - 1.
 const SYSTEM_ENTRY_PREFIX: [u8; 5] = [0xff, 0xff, 0xff, 0xff, 0x0f];
 
+/// The rows after a key, until they exceed a size. Equal replicas end it at the same row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct DigestRange {
+    pub after: Option<StateKey>,
+    pub bytes_max: u64,
+}
+
+impl DigestRange {
+    pub(crate) const WHOLE: Self = Self {
+        after: None,
+        bytes_max: u64::MAX,
+    };
+}
+
 /// An instruction to all replicas of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum SystemEntry {
-    /// Compute a digest of the state as of this entry.
-    Digest { id: u64 },
+    /// Compute a digest of a range of the state, as of this entry.
+    Digest { id: u64, range: DigestRange },
     /// Begin to restore the empty group from a backup.
     RestoreBegin { restore: u64 },
     /// Restore the next rows.

@@ -21,6 +21,7 @@ const SOON: Limits = Limits {
     state_buffer_bytes: 4 << 20,
     reserve_bytes: 0,
     check_ms: 300_000,
+    check_bytes: 64 << 20,
 };
 
 fn seen(cluster: &Cluster, index: u32, name: &str) -> u64 {

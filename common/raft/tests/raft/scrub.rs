@@ -67,6 +67,24 @@ async fn a_leader_that_differs_ends() {
     is_found_when_altered(|leader| leader).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_difference_in_a_later_range_is_found_without_new_entries() {
+    let limits = Limits {
+        check_ms: 200,
+        check_bytes: 200,
+        ..Limits::default()
+    };
+    let cluster = Cluster::start_with(3, 1, limits, TIMING).await;
+    for n in 0..30 {
+        cluster.add(GROUP, &format!("name {n}")).await;
+    }
+    let altered = (cluster.leader(GROUP).await + 1) % 3;
+    node(&cluster, altered).alter(GroupId(GROUP), TABLE, b"the last row", Some(&[0; 8][..]));
+    cluster.add(GROUP, "name 0").await;
+    ends_alone(&cluster, altered).await;
+    cluster.shutdown().await;
+}
+
 fn tables_of(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir.join("state")).unwrap();
     let paths = entries.flatten().map(|entry| entry.path());

@@ -322,10 +322,10 @@ impl World {
 
     /// Audits the whole cluster like `fsck`: first the shards, then the coordinator.
     pub fn suspects(&self) -> Vec<Finding> {
-        let mut join = eggs_audit::Join::default();
+        let mut join = eggs_audit::Join::new(eggs_audit::ScratchSpace::MEMORY);
         let mut findings = Vec::new();
         for shard in self.shards.keys() {
-            let mut of_shard = eggs_audit::ShardJoin::default();
+            let mut of_shard = eggs_audit::ShardJoin::new(eggs_audit::ScratchSpace::MEMORY);
             let mut after = None;
             loop {
                 let query = ShardQuery::Audit { after, limit: 10 };
@@ -334,14 +334,12 @@ impl World {
                 };
                 assert_eq!(page.findings, [], "what one shard sees is certain");
                 after = page.next.take();
-                of_shard.add(page);
+                of_shard.add(page).unwrap();
                 if after.is_none() {
                     break;
                 }
             }
-            let (found, left) = of_shard.finish(*shard);
-            findings.extend(found);
-            join.add_shard(left);
+            findings.extend(of_shard.finish(*shard, Some(&mut join)).unwrap());
             let mut after = None;
             loop {
                 let query = ShardQuery::AuditTrees { after, limit: 3 };
@@ -349,14 +347,15 @@ impl World {
                     panic!("no audit of trees")
                 };
                 after = page.next;
-                join.add_trees(page);
+                join.add_trees(page).unwrap();
                 if after.is_none() {
                     break;
                 }
             }
         }
-        join.add_cdc(eggs_cdc::audit(&self.cdc, None, 4096).unwrap());
-        findings.extend(join.finish());
+        join.add_cdc(eggs_cdc::audit(&self.cdc, None, 4096).unwrap())
+            .unwrap();
+        findings.extend(join.finish().unwrap());
         findings
     }
 

@@ -1,9 +1,11 @@
-//! Requests of restricted clients (ADR 57). The leader checks their rights before it does anything
-//! else with them.
+//! Requests of restricted clients (ADR 57). A replica checks their rights before it does anything
+//! else with them. A follower may only permit: the leader decides all other cases.
 
 use eggs_cluster::Deadline;
 use eggs_cluster::access::{AccessNeed, needs};
 use eggs_host::not_read;
+use eggs_machine::StoreRead;
+use eggs_proto::settings::RateLimits;
 use eggs_proto::shard::{
     DirectoryInfo, HeldInode, ShardCall, ShardQuery, ShardReply, ShardRequest, SortedPage,
 };
@@ -82,7 +84,10 @@ impl ShardService {
     ) -> CallResult<()> {
         let group = node.group(GroupId::of_shard(call.shard));
         let group = group.ok_or(CallError::NotHosted)?;
-        require_leader(&group)?; // only the leader knows where all files are
+        if let Err(not_leader) = require_leader(&group) {
+            let permitted = self.permit_as_follower(&group, identity, call, caller);
+            return permitted.await.map_err(|_| not_leader);
+        }
         let place = match &call.request {
             ShardRequest::QueryPlaced { place, .. } | ShardRequest::ChangePlaced { place, .. } => {
                 Some(place)
@@ -109,6 +114,37 @@ impl ShardService {
         };
         self.access
             .check(identity, (needs, place), find, deadline)
+            .await
+    }
+
+    /// Permits a query that any replica may answer.
+    async fn permit_as_follower(
+        &self,
+        group: &Group,
+        identity: &ClientIdentity,
+        call: &ShardCall,
+        caller: RequestContext,
+    ) -> CallResult<()> {
+        // Each process enforces limits by itself, so followers would multiply them. Values of
+        // extended attributes need a second check.
+        let is_for_any_replica = matches!(&call.request, ShardRequest::QueryAny(query) if !matches!(query, ShardQuery::ListXattrs { .. }));
+        if !is_for_any_replica || self.cluster.limits(identity) != RateLimits::default() {
+            return Err(CallError::Forbidden);
+        }
+        let point = group.ready_to_read_anywhere(caller.deadline).await;
+        let point = point.map_err(not_read)?;
+        let find = |inode, cookie| {
+            let read =
+                |store: &dyn StoreRead| eggs_shard::inode_holder(call.shard, store, inode, cookie);
+            let held = group.read_at(point, read).ok_or(CallError::Forbidden)?;
+            held.map(Some).map_err(|fault| self.fault.report(&fault))
+        };
+        let (needs, deadline) = (
+            needs::of_shard(&call.request),
+            Deadline::at(caller.deadline),
+        );
+        self.access
+            .check(identity, (needs, None), find, deadline)
             .await
     }
 

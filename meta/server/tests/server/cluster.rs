@@ -78,7 +78,7 @@ impl Handler for FakeRegistry {
                     Ok(RegistryReply::Map(served.map.clone()))
                 }
             }
-            Ok(RegistryRequest::Keys) => Ok(RegistryReply::Keys(Vec::new())),
+            Ok(RegistryRequest::Keys { .. }) => Ok(RegistryReply::Keys(Vec::new())),
             Ok(RegistryRequest::Settings) => {
                 Ok(RegistryReply::Settings(ClusterSettings::default()))
             }

@@ -206,6 +206,25 @@ fn changes(dir: InodeId, file: InodeId) -> Vec<ShardChange> {
     ]
 }
 
+/// Waits until each replica has listed the directory.
+async fn followers_answer_reads(c: &Cluster, dir: InodeId) {
+    let call = encode(&eggs_proto::shard::ShardCall {
+        shard: dir.shard(),
+        request: ShardRequest::QueryAny(list_sorted(dir)),
+    });
+    let began = Instant::now();
+    for address in c.shards.values() {
+        loop {
+            let answer = c.ask(*address, MessageKind::Shard, call.clone()).await;
+            let answer: eggs_proto::CallResult<ShardReply> = answer.unwrap();
+            match answer {
+                Ok(_) => break,
+                Err(error) => assert!(began.elapsed() < BOUND, "{address}: {error}"),
+            }
+        }
+    }
+}
+
 #[tokio::test]
 async fn only_the_roots_of_an_identity_are_accessible() {
     let mut c = Cluster::start(3, 1).await;
@@ -229,6 +248,7 @@ async fn only_the_roots_of_an_identity_are_accessible() {
             query(&c, shard, asked).await.expect(&text);
         }
     }
+    followers_answer_reads(&c, read.1).await;
     for change in changes(write.1, write.2) {
         let text = format!("{change:?}");
         c.change(write.1, change).await.expect(&text);
@@ -308,7 +328,11 @@ async fn whole_shards(c: &mut Cluster, dir: InodeId) {
         Q::Usage,
         Q::VisitFiles { after, limit },
         Q::VisitDirectories { after, limit },
-        Q::VisitSnapshotDirectories { after, limit },
+        Q::VisitSnapshotDirectories {
+            after,
+            limit,
+            since: Some(3),
+        },
         Q::VisitTransients { after: None, limit },
         Q::VisitGarbage { after: None, limit },
         Q::Audit { after: None, limit },

@@ -49,19 +49,20 @@ fn check_by_pages(
     budget: PageBudget,
 ) -> Result<Vec<Finding>, Fault> {
     let read = StateReader::new(shard, store);
-    let mut join = eggs_audit::ShardJoin::default();
+    let mut join = eggs_audit::ShardJoin::new(eggs_audit::ScratchSpace::MEMORY);
+    let unsorted = |error: std::io::Error| Fault::Store(error.to_string());
     let mut findings = Vec::new();
     let mut cursor = AuditPosition::begin(read)?;
     loop {
         let (mut page, next) = AuditWalk::new(read, budget).run(cursor)?;
         findings.append(&mut page.findings);
-        join.add(page);
+        join.add(page).map_err(unsorted)?;
         match next {
             Some(next) => cursor = next,
             None => break,
         }
     }
-    findings.extend(join.finish(shard).0);
+    findings.extend(join.finish(shard, None).map_err(unsorted)?);
     Ok(findings)
 }
 

@@ -293,7 +293,7 @@ mod tests {
             request.extent.size = SIZE;
             request.extent.layout = ExtentLayout::for_size(SIZE, scheme, 1 << 20);
             request.extent.checksums = vec![Checksum(1); scheme.blocks()];
-            let command = bench.prepare(PeerRole::Client, request.into()).unwrap();
+            let command = bench.prepare(PeerRole::Client, request).unwrap();
             let Ok(ShardReply::Placed(placed)) = bench.apply(&command, 1000 + number) else {
                 panic!("refused");
             };

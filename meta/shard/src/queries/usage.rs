@@ -21,5 +21,6 @@ pub(crate) fn answer(read: StateReader<'_>, now: Time) -> OpReply {
         now: now.max(logged),
         logged,
         changed: FileTime::from(counters.now),
+        counts: read.journal_head()?.counts,
     }))
 }

@@ -35,10 +35,19 @@ pub(crate) fn directories(read: StateReader<'_>, after: Option<InodeId>, limit: 
 /// Lists the directories that have snapshots. It seeks from one to the next in their table.
 pub(crate) fn with_snapshots(
     read: StateReader<'_>,
+    since: Option<u64>,
     mut after: Option<InodeId>,
     limit: u32,
 ) -> OpReply {
     let mut page = ReplyPage::new(limit);
+    if let Some(since) = since
+        && let Some(changed) = read.changed_directories(since)?
+    {
+        let mut rest = changed.into_iter().filter(|dir| Some(*dir) > after);
+        let _full = rest.try_for_each(|dir| page.add(dir, ENTRY_BYTES));
+        let (inodes, more) = (page.entries, page.more);
+        return Ok(ShardReply::Inodes { inodes, more });
+    }
     loop {
         let from = after.take().map_or(0, |last| last.get().saturating_add(1));
         let range = KeyRange::from(keys::SNAPSHOTS, from.to_be_bytes().to_vec());

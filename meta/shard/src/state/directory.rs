@@ -424,7 +424,7 @@ impl OpenDirectory {
             }
             None => state.store.delete(keys::SNAPSHOTS, &bytes),
         }
-        Ok(())
+        Ok(state.note_snapshot_change(self.id)?)
     }
 }
 

@@ -96,6 +96,7 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         self.write_inode(id, old, record);
         self.list_draft(id, old, Some(record))?;
+        self.note_inheritance(old, record)?;
         self.update_holders(id, old, record)?;
         self.update_cached(id, old, record)
     }

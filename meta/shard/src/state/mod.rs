@@ -11,6 +11,7 @@ mod extents;
 mod forwards;
 mod holders;
 mod inodes;
+mod journal;
 mod links;
 mod loans;
 mod locks;
@@ -48,6 +49,8 @@ pub(crate) use extents::services;
 pub(crate) use forwards::ForwardRecord;
 pub(crate) use holders::{has_reports, totals_of_file};
 pub(crate) use inodes::add;
+#[cfg(doc)]
+pub(crate) use journal::JournalHead;
 pub(crate) use links::References;
 pub(crate) use loans::LoanRecord;
 pub(crate) use name_index::{dentry_rows, snapshot_row};

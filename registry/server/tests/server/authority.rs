@@ -38,7 +38,13 @@ async fn a_block_server_gets_no_keys_and_changes_nothing_of_others() {
     assert_eq!(allowed.join(" "), queries);
     for name in ["blocks99", "gc0", "cdc0", "shard0", "client"] {
         let peer = replicas.client_as(named(name));
-        assert_eq!(peer.keys(CALL).await.is_ok(), name == "shard0", "{name}");
+        assert_eq!(
+            peer.keys(&[eggs_proto::BlockServiceId(1)], CALL)
+                .await
+                .is_ok(),
+            name == "shard0",
+            "{name}"
+        );
         let replace = AuthorityRequest::Replace { generation: 1 };
         assert_eq!(
             peer.change_authority(&replace).await,

@@ -70,10 +70,15 @@ pub fn forbidden() -> Vec<RegistryRequest> {
         levels: LevelRange::SUPPORTED,
     };
     vec![
-        RegistryRequest::Keys,
+        RegistryRequest::Keys {
+            services: Vec::new(),
+        },
+        RegistryRequest::Damage {
+            reporter: Some(node),
+        },
         RegistryRequest::Health,
         RegistryRequest::Clock { report: None },
-        RegistryRequest::Disks,
+        RegistryRequest::Disks { after: None },
         RegistryRequest::Upgrade,
         RegistryRequest::Identities,
         RegistryRequest::RegisterNode {
@@ -269,7 +274,7 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
     let kinds: BTreeSet<&str> = forbidden().iter().map(RegistryRequest::kind).collect();
     let all = RegistryRequest::KINDS.iter().copied();
     let missing: Vec<&str> = all.filter(|kind| !kinds.contains(kind)).collect();
-    assert_eq!(missing, ["Map", "RateShare"]);
+    assert_eq!(missing, ["Map", "RateShare", "MapPart"]);
     for request in forbidden() {
         let answer = thief.registry::<RegistryReply>(&request, CALL).await;
         let denied = matches!(&answer, Err(GroupError::Refused(Refusal::Denied(_))));

@@ -112,10 +112,10 @@ async fn clients_see_the_map_and_never_a_key() {
     server.registry::<()>(&register, CALL).await.unwrap();
     let beat = client.heartbeat(member.node, vec![], condition.services, CALL);
     assert_eq!(refusal(beat.await), Refusal::Forbidden);
-    assert_eq!(refusal(client.keys(CALL).await), Refusal::Forbidden);
-    assert_eq!(server.keys(CALL).await.unwrap().len(), 2);
     let map = client.fetch_map(CALL).await.unwrap();
-    assert_eq!(map.services.len(), 2);
+    let disks: Vec<_> = map.services.iter().map(|info| info.service).collect();
+    assert_eq!(refusal(client.keys(&disks, CALL).await), Refusal::Forbidden);
+    assert_eq!(server.keys(&disks, CALL).await.unwrap().len(), 2);
 
     let hdd = disk(1, StorageClass::Hdd);
     let by_client = client.set_service_state(hdd, ServiceState::NoWrite, CALL);

@@ -17,6 +17,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.extend(unreadable(data));
     findings.extend(endangered(data));
     findings.extend(unreachable(view));
+    findings.extend(scrub_behind(data));
     let is_explained = findings.iter().any(|found| {
         let explains = ["CLUSTER_FULL", "FAILURE_DOMAINS_BELOW_SCHEME"];
         found.severity == Severity::Down && explains.contains(&found.code.as_str())
@@ -80,6 +81,19 @@ fn endangered(data: &DataView) -> Option<HealthFinding> {
             what,
             "these files survive fewer further losses until the collector has repaired them".into(),
             resume_or(data, WorkKind::Repair, LIST_FILES),
+        ],
+    ))
+}
+
+fn scrub_behind(data: &DataView) -> Option<HealthFinding> {
+    let hours = data.scrub_overdue_ms? / 3_600_000;
+    Some(finding(
+        Severity::Degraded,
+        "SCRUB_BEHIND",
+        [
+            format!("the scrub has not verified some files for {hours} hours, which is more than two of its periods"),
+            "damage may stay unnoticed until parity cannot repair it; raise the limit of the scrub, or add collectors".into(),
+            resume_or(data, WorkKind::Scrub, "eggscli gc status"),
         ],
     ))
 }

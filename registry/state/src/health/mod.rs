@@ -30,7 +30,7 @@ use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
 use crate::ClusterView;
 
 /// The codes of all findings, those of the server included, in alphabetical order.
-pub const HEALTH_CODES: [&str; 39] = [
+pub const HEALTH_CODES: [&str; 40] = [
     "BACKUP_OLD",
     "BLOCK_SERVICE_FENCED",
     "BLOCK_SERVICE_SLOW",
@@ -66,6 +66,7 @@ pub const HEALTH_CODES: [&str; 39] = [
     "REPLICA_LAGGING",
     "REPLICA_REBUILDING",
     "REPLICA_UNVERIFIED",
+    "SCRUB_BEHIND",
     "SERVER_UNREACHABLE",
     "SLOW_GUARD",
     "STORAGE_CLASS_MISSING",

@@ -34,7 +34,9 @@ pub(crate) fn note_data(tx: &mut Transaction<'_>, news: DataNews) -> Result<(), 
         DataNews::Unreachable(nodes) => record.unreachable = (observed_ms, nodes),
         DataNews::Scrubbed(shards) => {
             record.scrubbed.resize(SHARD_COUNT, None);
+            record.scrubbed_ms.resize(SHARD_COUNT, 0);
             for shard in shards {
+                record.scrubbed_ms[usize::from(shard.0)] = observed_ms;
                 record.scrubbed[usize::from(shard.0)] = Some(tx.now);
             }
         }
@@ -44,6 +46,7 @@ pub(crate) fn note_data(tx: &mut Transaction<'_>, news: DataNews) -> Result<(), 
         }) => record.no_room = Some((observed_ms, scheme, block_bytes)),
         DataNews::Refused(RefusedWrite::DisksFailed) => record.disks_failed_ms = Some(observed_ms),
         DataNews::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
+        DataNews::ScrubPeriod(period_ms) => record.scrub_period_ms = period_ms,
         DataNews::RootPolicies(policies) => record.root = policies,
         DataNews::DatesRepaired => super::future_dates::repair_dates(tx, &mut record)?,
     }
@@ -64,6 +67,7 @@ fn is_valid(news: &DataNews) -> bool {
         | DataNews::OtherPolicy
         | DataNews::BlockAbsent(_)
         | DataNews::DegradedWrite
+        | DataNews::ScrubPeriod(_)
         | DataNews::DatesRepaired => true,
         DataNews::RootPolicies(policies) => {
             policies.len() <= 2

@@ -114,6 +114,23 @@ fn the_scrub_is_as_old_as_its_oldest_shard() {
 }
 
 #[test]
+fn a_shard_without_a_scrub_for_two_periods_is_a_finding() {
+    let (mut registry, beats) = Registry::healthy();
+    let is_behind = |registry: &Registry| registry.view().data.scrub_overdue_ms.is_some();
+    note(&mut registry, DataNews::ScrubPeriod(Some(3_600_000)));
+    registry.seconds(7000, &beats);
+    assert!(!is_behind(&registry));
+    note(
+        &mut registry,
+        DataNews::Scrubbed(ShardId::all().skip(1).collect()),
+    );
+    registry.seconds(300, &beats);
+    assert!(registry.codes().iter().any(|code| code == "SCRUB_BEHIND"));
+    note(&mut registry, DataNews::Scrubbed(vec![ShardId(0)]));
+    assert!(!is_behind(&registry));
+}
+
+#[test]
 fn disks_that_placement_passes_over_are_full() {
     let (mut registry, beats) = Registry::healthy();
     registry.seconds(1, &with_free(&beats, 65));

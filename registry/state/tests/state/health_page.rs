@@ -275,6 +275,13 @@ const CODES: &[Described] = &[
         action: "Check its log, and the speed of its disk.",
     },
     Described {
+        code: "SCRUB_BEHIND",
+        severity: "degraded",
+        meaning: "The scrub has not verified some shard for two of its periods, by default two weeks.",
+        effect: "Damage is found later, perhaps after a second failure.",
+        action: "`eggscli gc status` shows whether the scrub is paused or throttled. If it is neither, add collectors.",
+    },
+    Described {
         code: "SERVER_UNREACHABLE",
         severity: "degraded",
         meaning: "A block server sends heartbeats, but does not answer the collector. `eggscli status` also reports shards that do not answer it.",

@@ -35,9 +35,8 @@ fn processes_groups_and_disks_appear_on_the_map() {
 fn keys_are_kept_apart_from_the_map() {
     let mut registry = Registry::new();
     registry.register(blocks_registration(40));
-    let keys = service_keys(&registry.store).unwrap();
-    assert_eq!(keys.len(), 2);
-    assert_eq!(keys[0], (hdd(40), ServiceKey::new([80; 32])));
+    let keys = service_keys(&registry.store, [hdd(40), hdd(41)]).unwrap();
+    assert_eq!(keys, [(hdd(40), ServiceKey::new([80; 32]))]);
     let map = encode(&registry.view().map);
     assert!(!map.windows(32).any(|window| window == [80; 32]));
 }

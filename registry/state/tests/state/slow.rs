@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::registry::{DiskPace, Latency, StateReason};
 use eggs_proto::{BlockServiceId, FailureDomainId, ServiceState, StorageClass};
-use eggs_registry_state::{Beat, LatencyReport, RegistryCommand, SlowRules, disks, health};
+use eggs_registry_state::{Beat, LatencyReport, RegistryCommand, SlowRules, health};
 use proptest::prelude::*;
 
 use crate::support::{Registry, blocks, blocks_beat, blocks_registration, hdd};
@@ -82,7 +82,7 @@ fn state(registry: &Registry, domain: u32) -> ServiceState {
 }
 
 fn reason(registry: &Registry, domain: u32) -> Option<StateReason> {
-    let all = disks(&registry.store).unwrap();
+    let all = registry.view().disks_after(None).collect::<Vec<_>>();
     let found = all.iter().find(|disk| disk.pace.service == hdd(domain));
     found.unwrap().reason
 }
@@ -338,7 +338,7 @@ fn somebody_elses_disk_is_left_out() {
     registry
         .command(&RegistryCommand::NoteLatencies { rules, timed })
         .unwrap();
-    let all = disks(&registry.store).unwrap();
+    let all = registry.view().disks_after(None).collect::<Vec<_>>();
     assert!(
         all.iter()
             .all(|disk| disk.pace.writes == Latency::default())

@@ -40,9 +40,9 @@ pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};
 pub use relink::{DiscardUnnamed, FoundContent, RelinkExtent};
 pub use reply::{
-    Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry, NewDentry,
-    NewTransient, PlacedBlock, ShardReply, SharedExtents, Snapshot, StartedFile, TransientInfo,
-    Usage,
+    ChangeCounts, Dentry, DirectoryInfo, GarbageBlock, JobProgress, ListEntry, LockedDentry,
+    NewDentry, NewTransient, PlacedBlock, ShardReply, SharedExtents, Snapshot, StartedFile,
+    TransientInfo, Usage,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
 pub use touched::Touched;

@@ -180,5 +180,8 @@ pub enum ShardQuery {
         after: Option<InodeId>,
         /// Most entries wanted.
         limit: u32,
+        /// An earlier [`ChangeCounts::snapshots`](super::ChangeCounts::snapshots). The shard lists
+        /// only the directories whose snapshots have changed since, if it still knows them all.
+        since: Option<u64>,
     },
 }

@@ -335,6 +335,34 @@ pub struct Usage {
     pub logged: Time,
     /// Log time of the last accepted change.
     pub changed: FileTime,
+    /// How often directories have changed in ways that give the collector work.
+    pub counts: ChangeCounts,
+}
+
+/// Numbers of changes since the shard began. The collector looks only at what has changed (ADR 90).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangeCounts {
+    /// Snapshots that were added, marked or removed.
+    pub snapshots: u64,
+    /// Snapshot policies that were set or cleared.
+    pub snapshot_policies: u64,
+    /// Age policies that were set or cleared.
+    pub age_policies: u64,
+    /// Directories that got another parent, and may inherit other policies.
+    pub moves: u64,
+}
+
+impl ChangeCounts {
+    /// The counts of two shards together. Sums wrap around.
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        Self {
+            snapshots: self.snapshots.wrapping_add(other.snapshots),
+            snapshot_policies: self.snapshot_policies.wrapping_add(other.snapshot_policies),
+            age_policies: self.age_policies.wrapping_add(other.age_policies),
+            moves: self.moves.wrapping_add(other.moves),
+        }
+    }
 }
 
 impl Usage {

@@ -8,10 +8,12 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use eggs_proto::GroupId;
+use eggs_proto::image::StateKey;
 use eggs_proto::meta::StateDigest;
 use parking_lot::Mutex;
 
 use crate::storage::state::{GroupView, StateDb};
+use crate::storage::system_entry::DigestRange;
 
 /// Maximum number of concurrent digests per process. Further ones are skipped, and the caller asks
 /// again.
@@ -21,6 +23,8 @@ const AT_ONCE_MAX: usize = 8;
 struct GroupDigest {
     id: u64,
     digest: StateDigest,
+    /// The last row of the range, unless the state ends within it.
+    next: Option<StateKey>,
     took: Duration,
 }
 
@@ -37,6 +41,12 @@ impl DigestStore {
         let made = self.made.lock();
         let made = made.get(&group)?;
         (made.id == id).then(|| made.digest.clone())
+    }
+
+    /// The row after which the next range begins; `None` at the end of the state.
+    pub(crate) fn next_range(&self, group: GroupId, id: u64) -> Option<StateKey> {
+        let made = self.made.lock();
+        made.get(&group).filter(|made| made.id == id)?.next.clone()
     }
 
     /// True while the digest for a system entry is being computed.
@@ -56,6 +66,7 @@ impl DigestStore {
         state: &Arc<StateDb>,
         (group, index): (GroupId, u64),
         id: u64,
+        range: DigestRange,
     ) {
         {
             let mut running = self.running.lock();
@@ -69,13 +80,19 @@ impl DigestStore {
             let view = GroupView::moment(&state, group);
             let _ = held.send(()); // the snapshot exists, so the group continues
             let began = Instant::now();
-            match view.digest() {
-                Ok(tables) => {
+            match view.digest(&range) {
+                Ok((tables, next)) => {
                     let digest = StateDigest { index, tables };
                     let took = began.elapsed();
-                    this.made
-                        .lock()
-                        .insert(group, GroupDigest { id, digest, took });
+                    this.made.lock().insert(
+                        group,
+                        GroupDigest {
+                            id,
+                            digest,
+                            next,
+                            took,
+                        },
+                    );
                 }
                 Err(fault) => {
                     tracing::warn!(%group, %fault, "cannot compute the digest of the state")

@@ -7,7 +7,7 @@ use eggs_proto::{CallError, CallResult, GroupId};
 use openraft::errors::{ClientWriteError, RaftError};
 
 use crate::storage::state::{GroupView, restore_state};
-use crate::storage::system_entry::SystemEntry;
+use crate::storage::system_entry::{DigestRange, SystemEntry};
 use crate::{Group, Node, ReadError};
 
 /// Time limit for a leader to confirm its leadership.
@@ -36,11 +36,17 @@ impl Node {
     ) -> CallResult<MetaReply> {
         let group = self.group(group).ok_or(CallError::NotHosted)?;
         group
-            .propose_system(&SystemEntry::Digest { id }, deadline)
+            .propose_system(
+                &SystemEntry::Digest {
+                    id,
+                    range: DigestRange::WHOLE,
+                },
+                deadline,
+            )
             .await?;
         // Health shows the result, too. The next periodic comparison acts on it.
         let node = std::sync::Arc::clone(&self.shared);
-        tokio::spawn(async move { crate::node::scrub::collect(&node, &group, id).await });
+        tokio::spawn(async move { crate::node::scrub::collect(&node, &group, id, None).await });
         Ok(MetaReply::Done)
     }
 

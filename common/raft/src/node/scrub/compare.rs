@@ -1,6 +1,7 @@
 //! Compares the replicas of the groups that this node leads.
 //!
-//! All replicas compute a digest of their state as of the same log entry. The leader tells a
+//! All replicas compute a digest of a range of their state, as of the same log entry. Each
+//! comparison goes on where the last equal one has ended. The leader tells a
 //! replica if its digest differs from the majority's. That replica then ends its process.
 //!
 //! **Invariant:** a replica ends its process only if its own digest differs from the majority's.
@@ -9,6 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use eggs_proto::image::StateKey;
 use eggs_proto::meta::StateDigest;
 use eggs_proto::{GroupId, NodeId};
 use tokio::time::Instant;
@@ -20,7 +22,7 @@ use crate::net::{PeerRequest, PeerResponse};
 use crate::node::NodeInner;
 use crate::node::backup::DigestStore;
 use crate::node::maintenance::LogPositions;
-use crate::storage::system_entry::SystemEntry;
+use crate::storage::system_entry::{DigestRange, SystemEntry};
 
 /// Minimum pause between two groups.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -91,12 +93,17 @@ async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static st
         return Ok(()); // a single replica has no counterpart
     }
     let id = rand::random();
-    let entry = SystemEntry::Digest { id };
+    let after = node.comparisons.next_range(group.id());
+    let range = DigestRange {
+        after: after.clone(),
+        bytes_max: node.limits.check_bytes,
+    };
+    let entry = SystemEntry::Digest { id, range };
     let proposed = group.propose_system(&entry, std::time::Instant::now() + PROPOSE_TIMEOUT);
     proposed
         .await
         .map_err(|_| "the log entry was not accepted")?;
-    let verdict = collect(node, group, id).await;
+    let verdict = collect(node, group, id, after).await;
     match verdict.ok_or("another comparison has begun")? {
         ReplicaVerdict::Unknown => return Err("a replica gave no digest"),
         ReplicaVerdict::Same => tracing::debug!(group = %group.id(), "the replicas are equal"),
@@ -128,9 +135,14 @@ async fn compare(node: &Arc<NodeInner>, group: &Group) -> Result<(), &'static st
 
 /// Collects the digests for a system entry that this leader has applied, and records the verdict.
 /// `None` if a newer comparison has replaced this one.
-pub(crate) async fn collect(node: &NodeInner, group: &Group, id: u64) -> Option<ReplicaVerdict> {
+pub(crate) async fn collect(
+    node: &NodeInner,
+    group: &Group,
+    id: u64,
+    after: Option<StateKey>,
+) -> Option<ReplicaVerdict> {
     let (voters, group) = (group.members().voters, group.id());
-    node.comparisons.begin(group, id);
+    node.comparisons.begin(group, id, after);
     let is_wanted = || node.comparisons.is_newest(group, id) && !node.is_stopping();
     // A large state takes long everywhere. So the time limit follows the leader's own digest.
     let began = Instant::now();
@@ -144,7 +156,8 @@ pub(crate) async fn collect(node: &NodeInner, group: &Group, id: u64) -> Option<
         .map(|voter| digest_of(node, (group, id), *voter, &is_awaited));
     let answers = futures::future::join_all(answers).await;
     let answers: Vec<_> = voters.iter().copied().zip(answers).collect();
-    is_wanted().then(|| node.comparisons.end(group, &answers))
+    let next = node.digests.next_range(group, id);
+    is_wanted().then(|| node.comparisons.end(group, &answers, next))
 }
 
 /// Asks a replica for its digest while that is awaited.

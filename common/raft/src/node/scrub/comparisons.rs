@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use eggs_proto::image::StateKey;
 use eggs_proto::meta::StateDigest;
 use eggs_proto::replicas::TroubleKind;
 use eggs_proto::{GroupId, NodeId};
@@ -70,8 +71,10 @@ fn compare_digests(answers: &[(NodeId, DigestAnswer)]) -> ReplicaVerdict {
 struct GroupFindings {
     /// The id of the newest comparison. Replicas keep only its digest.
     newest: u64,
-    /// True unless the last comparison found all replicas equal.
+    /// True unless the last comparison found all replicas equal, up to the end of the state.
     is_open: bool,
+    /// The replicas were equal up to this row.
+    after: Option<StateKey>,
     differing: BTreeSet<NodeId>,
     misses: BTreeMap<NodeId, u32>,
 }
@@ -81,11 +84,16 @@ struct GroupFindings {
 pub(crate) struct Comparisons(Mutex<BTreeMap<GroupId, GroupFindings>>);
 
 impl Comparisons {
-    /// A comparison begins, and replaces any earlier one.
-    pub(crate) fn begin(&self, group: GroupId, id: u64) {
+    /// A comparison of the rows after `after` begins, and replaces any earlier one.
+    pub(crate) fn begin(&self, group: GroupId, id: u64, after: Option<StateKey>) {
         let mut groups = self.0.lock();
         let findings = groups.entry(group).or_default();
-        (findings.newest, findings.is_open) = (id, true);
+        (findings.newest, findings.is_open, findings.after) = (id, true, after);
+    }
+
+    /// The row after which the next comparison begins. A range is repeated until it is equal.
+    pub(crate) fn next_range(&self, group: GroupId) -> Option<StateKey> {
+        self.0.lock().get(&group)?.after.clone()
     }
 
     pub(crate) fn is_newest(&self, group: GroupId, id: u64) -> bool {
@@ -108,22 +116,31 @@ impl Comparisons {
         self.0.lock().remove(&group);
     }
 
-    /// Judges the answers of all voters, and records the result.
-    pub(crate) fn end(&self, group: GroupId, answers: &[(NodeId, DigestAnswer)]) -> ReplicaVerdict {
+    /// Judges the answers of all voters, and records the result. `next` is the last row of the
+    /// range, unless the state ends within it.
+    pub(crate) fn end(
+        &self,
+        group: GroupId,
+        answers: &[(NodeId, DigestAnswer)],
+        next: Option<StateKey>,
+    ) -> ReplicaVerdict {
         let verdict = compare_digests(answers);
         let mut groups = self.0.lock();
         let findings = groups.entry(group).or_default();
         let before = std::mem::take(findings);
         findings.newest = before.newest;
-        findings.is_open = verdict != ReplicaVerdict::Same;
+        let is_same = verdict == ReplicaVerdict::Same;
+        findings.is_open = !is_same || next.is_some();
+        findings.after = if is_same { next } else { before.after };
         for (node, answer) in answers {
             let differs = match &verdict {
-                ReplicaVerdict::Same => false,
+                ReplicaVerdict::Same if !findings.is_open => false,
                 ReplicaVerdict::Differ { wrong, .. } if answer.digest().is_some() => {
                     wrong.contains(node)
                 }
                 ReplicaVerdict::Unclear if answer.digest().is_some() => true,
-                ReplicaVerdict::Unknown
+                ReplicaVerdict::Same
+                | ReplicaVerdict::Unknown
                 | ReplicaVerdict::Differ { .. }
                 | ReplicaVerdict::Unclear => before.differing.contains(node),
             };
@@ -194,10 +211,34 @@ mod tests {
     }
 
     #[test]
+    fn a_range_is_repeated_until_it_is_equal_and_only_the_last_ends_a_finding() {
+        let (comparisons, group) = (Comparisons::default(), GroupId(1));
+        let row = |table| {
+            Some(StateKey {
+                table,
+                key: Vec::new(),
+            })
+        };
+        let compare = |digests: &[u64], next| {
+            comparisons.end(group, &answers(digests), next);
+            (
+                comparisons.next_range(group),
+                comparisons.troubles(group).len(),
+            )
+        };
+        assert_eq!(compare(&[7, 7, 7], row(1)), (row(1), 0));
+        assert!(!comparisons.is_equal(group));
+        assert_eq!(compare(&[9, 7, 7], row(2)), (row(1), 1));
+        assert_eq!(compare(&[7, 7, 7], row(2)), (row(2), 1));
+        assert_eq!(compare(&[7, 7, 7], None), (None, 0));
+        assert!(comparisons.is_equal(group));
+    }
+
+    #[test]
     fn a_digest_that_times_out_ends_no_finding_and_becomes_one() {
         let (comparisons, group) = (Comparisons::default(), GroupId(1));
         let compare = |digests: &[u64]| {
-            comparisons.end(group, &answers(digests));
+            comparisons.end(group, &answers(digests), None);
             (comparisons.is_open(group), comparisons.troubles(group))
         };
         let differs = (node(0), TroubleKind::Differs);

@@ -208,9 +208,14 @@ impl GroupMachine {
                 self.state.put_changes(&mut batch, self.group, &changes)?;
                 Vec::new()
             }
-            SystemEntry::Digest { id } => {
+            SystemEntry::Digest { id, range } => {
                 let digests = &self.context.digests;
-                digests.begin(&self.state, (self.group, applied.index()), *id);
+                digests.begin(
+                    &self.state,
+                    (self.group, applied.index()),
+                    *id,
+                    range.clone(),
+                );
                 Vec::new()
             }
             SystemEntry::RestoreBegin { .. }

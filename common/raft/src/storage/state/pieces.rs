@@ -9,6 +9,7 @@ use xxhash_rust::xxh64::xxh64;
 
 use super::GroupView;
 use super::checkpoint::RowChunk;
+use crate::storage::system_entry::DigestRange;
 
 /// Minimum size of a piece in bytes, except for the last one of a table. Tables that change
 /// constantly have their own pieces.
@@ -30,20 +31,8 @@ impl GroupView<'_> {
     ) -> Result<(Bytes, Option<StateKey>), Fault> {
         let mut chunk = RowChunk::default();
         let mut last = Vec::new();
-        let first = after.map_or(0, |after| after.table);
-        for table in self.tables().filter(|table| table.0 >= first) {
-            // The smallest key after the last one.
-            let from = after
-                .filter(|after| after.table == table.0)
-                .map(|after| [&after.key[..], &[0]].concat())
-                .unwrap_or_default();
-            let scan = Scan {
-                table,
-                from: &from,
-                until: None,
-                direction: ScanDirection::Forward,
-            };
-            self.scan(scan, &mut |key, value| {
+        for table in self.tables() {
+            self.scan_after(table, after, &mut |key, value| {
                 chunk.push(table.0, key, value);
                 last.clear();
                 last.extend_from_slice(key);
@@ -67,16 +56,50 @@ impl GroupView<'_> {
         Ok((chunk.take(), None))
     }
 
-    /// The digests of all tables.
-    pub(crate) fn digest(&self) -> Result<Vec<TableDigest>, Fault> {
-        let mut digester = Digester::default();
+    /// The digests of the tables within a range, and the key to continue after, if it is full.
+    pub(crate) fn digest(
+        &self,
+        range: &DigestRange,
+    ) -> Result<(Vec<TableDigest>, Option<StateKey>), Fault> {
+        let (mut digester, mut bytes, mut next) = (Digester::default(), 0, None);
         for table in self.tables() {
-            self.each(table, &mut |key, value| {
+            self.scan_after(table, range.after.as_ref(), &mut |key, value| {
                 digester.add(table.0, key, value);
-                true
+                bytes += (key.len() + value.len()) as u64;
+                if bytes < range.bytes_max {
+                    return ControlFlow::Continue(());
+                }
+                let (table, key) = (table.0, key.to_vec());
+                next = Some(StateKey { table, key });
+                ControlFlow::Break(())
             })?;
+            if next.is_some() {
+                break;
+            }
         }
-        Ok(digester.finish())
+        Ok((digester.finish(), next))
+    }
+
+    /// Visits those rows of a table that follow `after` in the order of the whole state.
+    fn scan_after(
+        &self,
+        table: Table,
+        after: Option<&StateKey>,
+        visit: &mut impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), Fault> {
+        let from = match after {
+            Some(after) if after.table > table.0 => return Ok(()),
+            // The smallest key after the last one.
+            Some(after) if after.table == table.0 => [&after.key[..], &[0]].concat(),
+            Some(_) | None => Vec::new(),
+        };
+        let scan = Scan {
+            table,
+            from: &from,
+            until: None,
+            direction: ScanDirection::Forward,
+        };
+        self.scan(scan, visit)
     }
 
     fn tables(&self) -> impl Iterator<Item = Table> + '_ {

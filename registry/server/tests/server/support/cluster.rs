@@ -59,7 +59,7 @@ pub fn blocks(domain: u32) -> (Member, Condition) {
     let condition = Condition {
         leads: vec![],
         services: classes.map(|class| report(domain, class)).into(),
-        paces: vec![],
+        ..Condition::default()
     };
     (member, condition)
 }
@@ -85,7 +85,7 @@ pub fn replica(role: ProcessRole, index: u32, groups: &[GroupId]) -> (Member, Co
     let condition = Condition {
         leads: led.copied().collect(),
         services: vec![],
-        paces: vec![],
+        ..Condition::default()
     };
     (member, condition)
 }
