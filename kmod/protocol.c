@@ -12,6 +12,7 @@ void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v)
 void wire_put_registry_request_map(struct eggs_writer *w, const struct wire_registry_request_map *v)
 {
 	wire_put_option_u64(w, &v->known);
+	wire_put_option_u64(w, &v->known_fills);
 }
 
 void wire_put_registry_request(struct eggs_writer *w, const struct wire_registry_request *v)
@@ -1135,6 +1136,7 @@ void wire_get_cluster_map(struct eggs_reader *r, struct wire_cluster_map *v)
 	wire_get_list_group_info(r, &v->groups);
 	wire_get_list_quota(r, &v->quotas);
 	v->level = eggs_get_int(r, 32);
+	v->fill_epoch = eggs_get_int(r, 64);
 }
 
 void wire_get_registry_reply(struct eggs_reader *r, struct wire_registry_reply *v)

@@ -21,7 +21,7 @@
 #define EGGS_DRAFT_RENEW_MS 3000U
 #define EGGS_LOCK_RENEW_MS 10000U
 #define EGGS_LOCK_RANGES_MAX 256U
-#define EGGS_PROTOCOL_VERSION 3U
+#define EGGS_PROTOCOL_VERSION 4U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -31,6 +31,7 @@ void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v)
 
 struct wire_registry_request_map {
 	struct wire_option_u64 known;
+	struct wire_option_u64 known_fills;
 };
 void wire_put_registry_request_map(struct eggs_writer *w, const struct wire_registry_request_map *v);
 
@@ -81,6 +82,8 @@ enum {
 	wire_registry_request_is_certificates = 43,
 	wire_registry_request_is_change_certificates = 44,
 	wire_registry_request_is_dashboard = 45,
+	wire_registry_request_is_map_part = 46,
+	wire_registry_request_is_damage = 47,
 };
 
 struct wire_registry_request {
@@ -352,6 +355,7 @@ enum {
 	wire_shard_query_is_test_lock = 20,
 	wire_shard_query_is_owners = 21,
 	wire_shard_query_is_list_sorted = 22,
+	wire_shard_query_is_visit_snapshot_directories = 23,
 };
 
 struct wire_shard_query {
@@ -1112,6 +1116,7 @@ struct wire_cluster_map {
 	struct eggs_list groups;
 	struct eggs_list quotas;
 	u32 level;
+	u64 fill_epoch;
 };
 void wire_get_cluster_map(struct eggs_reader *r, struct wire_cluster_map *v);
 
@@ -1142,6 +1147,8 @@ enum {
 	wire_registry_reply_is_grant = 23,
 	wire_registry_reply_is_grants = 24,
 	wire_registry_reply_is_heard = 25,
+	wire_registry_reply_is_map_changes = 26,
+	wire_registry_reply_is_nodes = 27,
 };
 
 struct wire_registry_reply {

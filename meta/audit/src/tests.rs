@@ -267,7 +267,7 @@ fn a_repair_keeps_the_name_that_the_inode_expects() {
         .claims
         .push(snapshot(ROOT, "g deleted", file(2, 1), true));
     world.claims.push(named(dir(3, 1), "d moved", dir(1, 1)));
-    let ended = ["d moved Moved", "g deleted Moved", "f moved Moved"];
+    let ended = ["d moved Moved", "f moved Moved", "g deleted Moved"];
     assert_eq!(world.ended_names(), ended);
 }
 

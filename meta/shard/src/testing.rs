@@ -50,7 +50,7 @@ pub(crate) struct Bench {
     /// How far the date of the cluster is ahead of `now`.
     pub(crate) date_ahead_ms: u64,
     pub(crate) map: ClusterMap,
-    sequence: u64,
+    pub(crate) sequence: u64,
     dangling_directories: bool,
     broken: bool,
 }

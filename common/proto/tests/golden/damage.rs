@@ -54,6 +54,7 @@ fn data_news() {
             Unreachable 0600
             DatesRepaired 07
             DegradedWrite 08
+            ScrubPeriod 090107
         "#]]
     );
     let scheme = Scheme { data: 1, parity: 2 };

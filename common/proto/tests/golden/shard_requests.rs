@@ -99,6 +99,7 @@ fn shard_queries() {
             TestLock 1481868080808080080101020301
             Owners 158186808080808008
             ListSorted 168184808080808004010101020103752e7801
+            VisitSnapshotDirectories 1700010103
         "#]]
     );
 }

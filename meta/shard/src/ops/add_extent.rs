@@ -280,6 +280,8 @@ mod tests {
         const SIZE: u64 = 20 << 20;
         let mut bench = Bench::new();
         bench.map = map_of(128);
+        let disks = &mut bench.map.services;
+        disks.retain(|info| info.class == eggs_proto::StorageClass::Hdd);
         let (file, scheme) = (
             bench.create_transient(),
             eggs_proto::Scheme {
@@ -289,6 +291,7 @@ mod tests {
         );
         let mut read = std::collections::BTreeMap::new();
         for number in 0..1000 {
+            bench.sequence += 1; // it gives the leader other random numbers
             let mut request = extent_request(file, number * SIZE);
             request.extent.size = SIZE;
             request.extent.layout = ExtentLayout::for_size(SIZE, scheme, 1 << 20);

@@ -210,8 +210,11 @@ mod tests {
             }
             assert!(BackupImage::decode(&text[..at]).is_err(), "{at}");
         }
-        let newer = BackupImage { format: 4, ..image };
+        let newer = BackupImage {
+            format: 99,
+            ..image
+        };
         let why = BackupImage::decode(&newer.encode()).unwrap_err();
-        assert!(why.contains("format 4"), "{why}");
+        assert!(why.contains("format 99"), "{why}");
     }
 }
