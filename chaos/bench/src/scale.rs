@@ -174,8 +174,15 @@ impl StandInHost {
     async fn repeat(&self, period: Duration, mut step: impl AsyncFnMut() -> Result<()>) {
         tokio::time::sleep(period.mul_f64(rand::random())).await;
         while !self.is_dead.load(Ordering::Relaxed) {
-            let failed = u64::from(step().await.is_err());
-            self.fleet.failures.fetch_add(failed, Ordering::Relaxed);
+            if let Err(error) = step().await
+                && self
+                    .fleet
+                    .failures
+                    .fetch_add(1, Ordering::Relaxed)
+                    .is_multiple_of(1000)
+            {
+                eprintln!("a request of host {} has failed: {error:#}", self.number);
+            }
             tokio::time::sleep(period).await;
         }
     }
@@ -245,6 +252,7 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
     let peer_count = f64::from(count * (1 + CLIENTS_PER_HOST));
     let mut phase = async |name: &str, each_second: &dyn Fn(u64)| -> Result<()> {
         let (before, began) = (cpu::seconds_by_role(cluster)?, Instant::now());
+        let named = cpu::seconds_by_name(cluster)?;
         fleet.received_bytes.store(0, Ordering::Relaxed);
         fleet.failures.store(0, Ordering::Relaxed);
         for second in 0..PHASE.as_secs() {
@@ -264,6 +272,11 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
                 "% of a core",
             );
         }
+        let by_name = cpu::difference(&named, &cpu::seconds_by_name(cluster)?);
+        let replicas = by_name.iter().filter(|it| it.0.starts_with("shuckle"));
+        let busiest = replicas.map(|it| *it.1).fold(0.0, f64::max);
+        let percent = 100.0 * busiest / seconds;
+        report.add("CPU of the busiest shuckle process", percent, "% of a core");
         let received = fleet.received_bytes.load(Ordering::Relaxed) as f64;
         report.add(
             "answers to each peer",

@@ -78,7 +78,9 @@ pub use level::{Feature, FeatureLevel, LEVELS, LevelChange, LevelRange};
 pub use limits::*;
 pub use map::{BlockServiceInfo, ClusterMap, GroupInfo, NodeInfo, ServiceState};
 pub use map_changes::MapChanges;
-pub use map_parts::{MapPart, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, PAGE_NODES_MAX};
+pub use map_parts::{
+    MapPart, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX, PAGE_NODES_MAX, SMALL_CLUSTER_DISKS_MAX,
+};
 pub use messages::{
     Malformed, UnexpectedReply, audit, authority, block, cdc, decode, encode, encode_after, meta,
     recovery, registry, replicas, shard, tree,

@@ -1,6 +1,7 @@
 //! The leader's background task for the dashboard: it proposes new events and the load of the
 //! cluster. It runs apart from the observer, so that it never delays a heartbeat.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, StoreRead};
@@ -26,7 +27,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(20);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until dropped, which is safe at any moment. Each look makes up for proposals that failed.
-pub(crate) async fn run(replica: &Replica) {
+pub(crate) async fn run(replica: &Arc<Replica>) {
     let pause_min = replica.observe_every * OBSERVATIONS_PER_LOOK;
     let (mut pause, mut summed) = (pause_min, Instant::now());
     loop {
@@ -36,7 +37,11 @@ pub(crate) async fn run(replica: &Replica) {
             continue;
         }
         let began = Instant::now();
-        let events = replica.group.read_local(|store| new_events(replica, store));
+        let reader = replica.clone();
+        let look = move || reader.group.read_local(|store| new_events(&reader, store));
+        let Ok(events) = tokio::task::spawn_blocking(look).await else {
+            return; // the process stops
+        };
         pause = (began.elapsed() * PAUSE_PER_LOOK)
             .min(PAUSE_MAX)
             .max(pause_min);

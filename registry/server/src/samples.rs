@@ -216,7 +216,13 @@ impl SampleHistory {
             if paused.is_none() {
                 break;
             }
-            match replica.group.read_local(|store| taker.sample(store)) {
+            let reader = replica.clone();
+            let take = move || (reader.group.read_local(|store| taker.sample(store)), taker);
+            let Ok((sample, used)) = tokio::task::spawn_blocking(take).await else {
+                break;
+            };
+            taker = used;
+            match sample {
                 // A state that stands still does not describe the present.
                 Ok((time, _)) if time == last_time => {}
                 Ok((time, sample)) => {

@@ -33,9 +33,15 @@ pub(crate) struct ClusterRecord {
     pub services: u32,
     /// Version of the fill levels of disks.
     pub fill_epoch: Epoch,
+    /// Observed time until which no disk can become stale. 0 after a change of a disk.
+    pub states_valid_ms: u64,
 }
 
 impl ClusterRecord {
+    pub(crate) const fn is_small(&self) -> bool {
+        self.services as usize <= eggs_proto::SMALL_CLUSTER_DISKS_MAX
+    }
+
     /// The date of a last heartbeat, moved back if the date has stepped back since. Otherwise a
     /// dead disk would look recently seen, and its blocks would not be rebuilt.
     pub(crate) fn last_seen(&self, recorded: Time, seen_ms: u64) -> Time {
@@ -66,6 +72,10 @@ pub(crate) struct NodeRecord {
     pub last_seen: Time,
     /// Observed time of the last heartbeat.
     pub seen_ms: u64,
+    /// Its disks in that heartbeat, in order. They were seen whenever the process was.
+    pub reported: Vec<BlockServiceId>,
+    /// Observed time at which the figures of all these disks were stored.
+    pub figures_ms: u64,
 }
 
 impl NodeRecord {
@@ -91,7 +101,7 @@ pub(crate) struct ServiceRecord {
     pub used_bytes: u64,
     pub blocks: u64,
     pub last_seen: Time,
-    /// Observed time of the last report.
+    /// Observed time of the last report. The stored value may be older: see [`crate::services`].
     pub seen_ms: u64,
     /// Available bytes when the fill level was last published.
     pub published_bytes: u64,
@@ -306,6 +316,7 @@ mod tests {
     fn bytes_are_pinned() {
         let node = NodeId::new(ProcessRole::Shard, 2);
         let cluster = ClusterRecord {
+            states_valid_ms: 9,
             epoch: Epoch(1),
             time: Time(2),
             observed_ms: 3,
@@ -316,15 +327,17 @@ mod tests {
             services: 8,
             fill_epoch: Epoch(9),
         };
-        check(&cluster, expect!["01010203040506070809"]);
+        check(&cluster, expect!["0101020304050607080909"]);
         let process = NodeRecord {
+            reported: vec![BlockServiceId(7)],
+            figures_ms: 8,
             address: "a".into(),
             disks_added: 9,
             started: Time(1),
             last_seen: Time(2),
             seen_ms: 300,
         };
-        check(&process, expect!["010161090102ac02"]);
+        check(&process, expect!["010161090102ac02010708"]);
         let service = ServiceRecord {
             node,
             domain: FailureDomainId(1),

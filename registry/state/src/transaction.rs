@@ -55,6 +55,9 @@ impl<'a> Transaction<'a> {
 
     /// Marks an entry of the map as changed, so that all peers fetch it.
     pub(crate) fn advance_epoch(&mut self, entry: MapEntry) {
+        if let MapEntry::Service(_) = entry {
+            self.cluster.states_valid_ms = 0;
+        }
         self.changed.0.insert(entry);
     }
 

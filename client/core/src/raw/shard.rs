@@ -62,7 +62,7 @@ impl Inner {
         let Some(places) = &self.places else {
             return self.unplaced_query(shard, query, deadline).await;
         };
-        let reply = self.placed_query(shard, &query, deadline).await?;
+        let reply = Box::pin(self.placed_query(shard, &query, deadline)).await?;
         places.learn(&query, &reply);
         Ok(reply)
     }

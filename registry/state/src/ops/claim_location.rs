@@ -14,8 +14,8 @@ use eggs_proto::{BlockServiceId, InvalidArgument, NodeId, Refusal};
 use serde::{Deserialize, Serialize};
 
 use super::review_disk::{ReviewCause, begin_review};
-use crate::record::{ClusterRecord, KeyRecord, NodeRecord, ServiceRecord};
-use crate::tables::{self, CONTENDERS, DISK_LOCATIONS, NODES, PROCESS_LOCATIONS, SERVICES};
+use crate::record::{ClusterRecord, KeyRecord, NodeRecord};
+use crate::tables::{self, CONTENDERS, DISK_LOCATIONS, NODES, PROCESS_LOCATIONS};
 use crate::transaction::{CommandError, Transaction};
 use crate::{ADDRESS_BYTES_MAX, SERVICES_PER_NODE_MAX};
 
@@ -172,7 +172,7 @@ impl NameContest<'_> {
         disk: &DiskClaim,
     ) -> Result<LocationVerdict, Fault> {
         let service = disk.service;
-        let Some(registered) = tables::get::<_, ServiceRecord>(tx.store, SERVICES, service)? else {
+        let Some(registered) = crate::services::get(tx.store, service)? else {
             return Ok(LocationVerdict::Granted);
         };
         let name = (Some(service), disk.location);

@@ -1,4 +1,7 @@
 //! Takes in heartbeats and finds silent processes and disks.
+//!
+//! In a large cluster, a heartbeat without news writes one row. The states of all disks are decided
+//! only after news, and when the longest silence could have reached its limit.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,9 +15,12 @@ use crate::fill_level::FillChange;
 use crate::map_log::MapEntry;
 use crate::record::{GroupRecord, NodeRecord, ServiceRecord};
 use crate::replicas::HandoverRecord;
-use crate::tables::{self, GROUPS, NODES};
+use crate::tables::{self, GROUPS, NODES, SERVICES};
 use crate::transaction::Transaction;
 use crate::{Beat, ELAPSED_MS_MAX, Observation, redundancy_guard, schemes, services};
+
+/// A large cluster stores small changes in the figures of disks this often, in milliseconds.
+const FIGURES_MS: u64 = 30_000;
 
 /// The last heartbeat of each process.
 type LatestHeartbeats<'a> = BTreeMap<NodeId, &'a Beat>;
@@ -24,15 +30,23 @@ type LatestHeartbeats<'a> = BTreeMap<NodeId, &'a Beat>;
 pub(crate) fn observe(tx: &mut Transaction<'_>, heard: &Observation) -> Result<(), Fault> {
     advance(tx, heard);
     let beats: LatestHeartbeats<'_> = heard.beats.iter().map(|beat| (beat.node, beat)).collect();
-    note_processes(tx, &beats)?;
+    for beat in beats.values() {
+        note_process(tx, beat)?;
+    }
     note_leaders(tx, &beats)?;
-    note_services(tx, &beats)
+    if tx.cluster.is_small() || tx.cluster.observed_ms >= tx.cluster.states_valid_ms {
+        decide_states(tx, &beats)?;
+    }
+    Ok(())
 }
 
 /// Advances observed time. A new leader has received no heartbeats yet, so every silence restarts
 /// with its term.
 fn advance(tx: &mut Transaction<'_>, heard: &Observation) {
     let cluster = &mut tx.cluster;
+    if (cluster.term, cluster.stale_ms) != (heard.term, heard.stale_ms) {
+        cluster.states_valid_ms = 0;
+    }
     cluster.stale_ms = heard.stale_ms;
     if cluster.term != heard.term {
         cluster.term = heard.term;
@@ -42,15 +56,38 @@ fn advance(tx: &mut Transaction<'_>, heard: &Observation) {
     }
 }
 
-fn note_processes(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
-    for node in beats.keys() {
-        let known: Option<NodeRecord> = tables::get(tx.store, NODES, *node)?;
-        if let Some(mut record) = known {
-            record.last_seen = tx.now;
-            record.seen_ms = tx.cluster.observed_ms;
-            tables::put(tx.store, NODES, *node, &record);
+fn note_process(tx: &mut Transaction<'_>, beat: &Beat) -> Result<(), Fault> {
+    let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, beat.node)? else {
+        return Ok(());
+    };
+    let observed_ms = tx.cluster.observed_ms;
+    let stores_figures =
+        tx.cluster.is_small() || observed_ms.saturating_sub(process.figures_ms) >= FIGURES_MS;
+    let last_reports: BTreeMap<_, _> = beat.services.iter().map(|it| (it.service, it)).collect();
+    let mut reported = Vec::new();
+    for (service, report) in last_reports {
+        let known: Option<ServiceRecord> = tables::get(tx.store, SERVICES, service)?;
+        let Some(known) = known.filter(|known| known.node == beat.node) else {
+            continue;
+        };
+        reported.push(service);
+        let mut record = known.clone();
+        let is_published = note_report(tx, &mut record, report);
+        if known.condition.stale || known.condition.fence_reported != report.fenced {
+            tx.cluster.states_valid_ms = 0;
+        }
+        let is_news = is_published || record.condition != known.condition;
+        if is_news || (stores_figures && record != known) {
+            services::put(tx.store, service, &record);
         }
     }
+    let is_missing = |service: &&BlockServiceId| reported.binary_search(service).is_err();
+    services::store_last_seen(tx.store, process.reported.iter().filter(is_missing))?;
+    (process.last_seen, process.seen_ms, process.reported) = (tx.now, observed_ms, reported);
+    if stores_figures {
+        process.figures_ms = observed_ms;
+    }
+    tables::put(tx.store, NODES, beat.node, &process);
     Ok(())
 }
 
@@ -91,7 +128,8 @@ fn note_leaders(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resul
     Ok(())
 }
 
-fn note_services(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
+/// Marks silent disks stale, and decides which disks with errors are fenced.
+fn decide_states(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Result<(), Fault> {
     let mut records = services::list(tx.store)?;
     let latencies: BTreeMap<BlockServiceId, DiskLatency> = records
         .iter()
@@ -102,19 +140,15 @@ fn note_services(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resu
         .map(|(id, record)| (*id, record.condition.effective()))
         .collect();
     let mut touched = BTreeSet::new();
-    for (service, report) in last_reports(beats) {
-        if let Some(record) = records.get_mut(&service)
-            && let Some(report) = report.get(&record.node)
-        {
-            note_report(tx, record, report);
-            touched.insert(service);
-        }
-    }
+    let mut silent_ms_max = 0;
     for (id, record) in &mut records {
         if planted(Bug::BeatCountsForDeadDisks) && beats.contains_key(&record.node) {
             record.seen_ms = tx.cluster.observed_ms;
         }
         let stale = tx.cluster.is_stale(record.seen_ms);
+        if !stale {
+            silent_ms_max = silent_ms_max.max(tx.cluster.silent_ms(record.seen_ms));
+        }
         if record.condition.stale != stale {
             record.condition.stale = stale;
             touched.insert(*id);
@@ -136,26 +170,17 @@ fn note_services(tx: &mut Transaction<'_>, beats: &LatestHeartbeats<'_>) -> Resu
             services::put_latency(tx.store, id, &record.condition.latency);
         }
     }
+    let left_ms = tx.cluster.stale_ms.saturating_sub(silent_ms_max);
+    tx.cluster.states_valid_ms = tx.cluster.observed_ms.saturating_add(left_ms);
     Ok(())
 }
 
-/// The last report on each disk from each process.
-fn last_reports<'a>(
-    beats: &LatestHeartbeats<'a>,
-) -> BTreeMap<BlockServiceId, BTreeMap<NodeId, &'a ServiceReport>> {
-    let mut reports: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
-    for beat in beats.values() {
-        for report in &beat.services {
-            let of_disk = reports.entry(report.service).or_default();
-            of_disk.insert(beat.node, report);
-        }
-    }
-    reports
-}
-
-fn note_report(tx: &mut Transaction<'_>, record: &mut ServiceRecord, report: &ServiceReport) {
-    record.last_seen = tx.now;
-    record.seen_ms = tx.cluster.observed_ms;
+/// Returns true if peers learn of the new fill level.
+fn note_report(
+    tx: &mut Transaction<'_>,
+    record: &mut ServiceRecord,
+    report: &ServiceReport,
+) -> bool {
     record.capacity_bytes = report.capacity_bytes;
     record.available_bytes = report.available_bytes.min(report.capacity_bytes);
     record.used_bytes = report.used_bytes;
@@ -176,4 +201,5 @@ fn note_report(tx: &mut Transaction<'_>, record: &mut ServiceRecord, report: &Se
     if change.changes_level() {
         tx.advance_epoch(MapEntry::Service(report.service));
     }
+    change.matters()
 }

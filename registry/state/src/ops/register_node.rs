@@ -120,7 +120,10 @@ fn register_process(
         Some(known) if known.address != address => tx.advance_epoch(MapEntry::Node(node)),
         Some(_) => {}
     }
+    services::store_last_seen(tx.store, known.iter().flat_map(|it| &it.reported))?;
     let record = NodeRecord {
+        reported: Vec::new(),
+        figures_ms: 0,
         address: address.to_owned(),
         disks_added,
         started: tx.now,

@@ -12,6 +12,7 @@ mod grants;
 mod health;
 mod health_page;
 mod identities;
+mod large;
 mod members;
 mod properties;
 mod register;

@@ -1,0 +1,75 @@
+//! A large cluster skips work for heartbeats without news, and decides the same as a small one.
+
+use eggs_machine::golden::dump;
+use eggs_proto::{ServiceState, Time};
+use eggs_registry_state::Beat;
+
+use crate::support::{Registry, blocks_beat, blocks_registration, hdd};
+
+/// Each has two disks.
+const SMALL_HOSTS: u32 = 20;
+const LARGE_HOSTS: u32 = 510;
+
+fn cluster_of(hosts: u32) -> (Registry, Vec<Beat>) {
+    let mut registry = Registry::new();
+    (0..hosts).for_each(|host| registry.register(blocks_registration(host)));
+    let beats: Vec<_> = (0..hosts).map(blocks_beat).collect();
+    registry.seconds(2, &beats);
+    (registry, beats)
+}
+
+/// Lets the first four hosts fail and return. Returns the state and the silence of their disks
+/// after each second.
+fn history_of(hosts: u32) -> Vec<Vec<(ServiceState, u64)>> {
+    let (mut registry, healthy) = cluster_of(hosts);
+    let mut history = Vec::new();
+    for second in 0..60 {
+        let mut beats = healthy.clone();
+        beats[0].services[0].fenced = (13..18).contains(&second);
+        if (21..34).contains(&second) {
+            beats[1].services.pop();
+        }
+        if second == 42 {
+            let mut restarted = blocks_registration(2);
+            restarted.services.pop();
+            registry.register(restarted);
+        }
+        if second >= 42 {
+            beats[2].services.pop();
+        }
+        if (3..15).contains(&second) {
+            beats.remove(3);
+        }
+        registry.observe(1000, beats);
+        let map = registry.view().map;
+        let silent_s = |seen: Time| map.time.ms_since(seen) / 1000;
+        let first = map.services.iter().filter(|it| it.service < hdd(4));
+        history.push(first.map(|it| (it.state, silent_s(it.last_seen))).collect());
+    }
+    history
+}
+
+#[test]
+fn disks_change_their_states_at_the_same_moments_as_in_a_small_cluster() {
+    let small = history_of(SMALL_HOSTS);
+    let count = |second: usize, state| small[second].iter().filter(|it| it.0 == state).count();
+    let stale = [14, 20, 33, 40, 59].map(|second| count(second, ServiceState::Stale));
+    assert_eq!(stale, [2, 0, 1, 0, 1]);
+    assert_eq!(count(14, ServiceState::NoWrite), 1);
+    assert_eq!(history_of(LARGE_HOSTS), small);
+}
+
+#[test]
+fn a_heartbeat_writes_one_row_and_small_figures_follow_later() {
+    let (mut registry, mut beats) = cluster_of(LARGE_HOSTS);
+    beats[0].services[0].blocks += 1;
+    let before = dump(&registry.store);
+    registry.observe(1000, vec![beats[0].clone()]);
+    let changed = dump(&registry.store);
+    let changed = changed.lines().zip(before.lines()).filter(|(a, b)| a != b);
+    // The others are the clock of the log, and the record of the cluster.
+    assert!(changed.count() <= 3);
+    registry.seconds(30, &beats);
+    let stored = registry.view().map.service(hdd(0)).unwrap().blocks;
+    assert_eq!(stored, beats[0].services[0].blocks);
+}
