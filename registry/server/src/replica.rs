@@ -19,6 +19,7 @@ use crate::config::UnknownProcess;
 use crate::damage_reporters::DamageReporters;
 use crate::disk_latencies::PendingLatencies;
 use crate::heartbeats::PendingHeartbeats;
+use crate::map_requests::RecentReplies;
 use crate::rate_shares::RateShares;
 use crate::staleness::StateAge;
 use crate::view_cache::ViewCache;
@@ -43,6 +44,7 @@ pub(crate) struct Replica {
     pub shares: RateShares,
     pub clocks: ClockReports,
     pub views: ViewCache,
+    pub map_replies: RecentReplies,
     /// The settings as of an epoch. Clients and collectors need them every second.
     pub settings: Mutex<(Epoch, Arc<ClusterSettings>)>,
 }

@@ -183,6 +183,7 @@ async fn begin(
         paces: PendingLatencies::default(),
         work: Default::default(),
         damage: Default::default(),
+        map_replies: Default::default(),
         activity: Default::default(),
         shares: Default::default(),
         views: Default::default(),

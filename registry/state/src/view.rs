@@ -290,10 +290,12 @@ pub fn is_registered(
     node: NodeId,
     reports: &[ServiceReport],
 ) -> Result<bool, Fault> {
-    if tables::get::<_, NodeRecord>(store, NODES, node)?.is_none() {
+    let Some(process) = tables::get::<_, NodeRecord>(store, NODES, node)? else {
         return Ok(false);
-    }
-    for report in reports {
+    };
+    // A disk that has moved away leaves that list with the next observation.
+    let is_new = |report: &&ServiceReport| !process.reported.contains(&report.service);
+    for report in reports.iter().filter(is_new) {
         let record: Option<ServiceRecord> = tables::get(store, SERVICES, report.service)?;
         if record.is_none_or(|record| record.node != node) {
             return Ok(false);
