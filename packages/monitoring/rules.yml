@@ -91,15 +91,15 @@ groups:
           advice: Its warnings name what does not answer.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfscollectorstalled
       - alert: EggsfsScrubOverdue
-        expr: time() - max by (cluster) (eggs_gc_last_scrub_timestamp_seconds > 0 or process_start_time_seconds{program="eggsgc"}) > 14 * 86400
+        expr: time() - max by (cluster) (eggs_gc_last_scrub_timestamp_seconds > 0 or process_start_time_seconds{program="eggsgc"}) > 14 * 86400 or max by (cluster) (cluster_code:eggs_finding_severity:max{code="SCRUB_BEHIND"}) > 0
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: Not all blocks were verified within two weeks.
+          summary: Not all blocks were verified within two weeks, or within two periods of the scrub.
           cause: The scrub is paused or throttled, or the collectors or disks are too busy.
           effect: Damage on disks is found later, perhaps after a second failure.
-          command: systemctl status 'eggsgc@*'
-          advice: `eggscli gc status` shows pauses and limits. If there are none, add collectors.
+          command: eggscli gc status
+          advice: Lift the pause or the limit. If there is none, add collectors.
           runbook_url: file:///usr/share/doc/eggsfs-doc/docs/operate/alerts.md#eggsfsscruboverdue
 
   - name: eggsfs-metadata

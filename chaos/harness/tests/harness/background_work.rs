@@ -77,6 +77,9 @@ fn balancing_and_repair_obey_the_operator() -> Result<()> {
     until("the empty disks have blocks", BOUND, || {
         blocks(3) + blocks(4) >= 50
     })?;
+    until("the mount has given up its unused grants", BOUND, || {
+        status()["files"].as_u64().is_some_and(|files| files <= 60)
+    })?;
     ensure!(status()["files"] == 60, "repair is paused: {}", status());
 
     cluster.operate("gc pause balance")?;
