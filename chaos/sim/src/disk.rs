@@ -36,6 +36,8 @@ pub struct Disk {
     pub dead: bool,
     /// Erased blocks, with the time until which they must not be written.
     pub tombstones: BTreeMap<BlockId, Time>,
+    /// Blocks that were erased without a tombstone, because their certificates had expired.
+    pub erased_late: BTreeSet<BlockId>,
 }
 
 impl Disk {
@@ -52,6 +54,7 @@ impl Disk {
             was_hit: false,
             dead: false,
             tombstones: BTreeMap::new(),
+            erased_late: BTreeSet::new(),
         }
     }
 
@@ -151,7 +154,9 @@ impl Disk {
             return Err(BlockRefusal::BadCertificate);
         }
         let until = write_expiry.plus_ms(CLOCK_SKEW_MS_MAX);
-        if now <= until && !planted(Bug::TombstoneForgotten) {
+        if now > until {
+            self.erased_late.insert(facts.block);
+        } else if !planted(Bug::TombstoneForgotten) {
             let known = self.tombstones.entry(facts.block).or_insert(until);
             *known = until.max(*known);
         }

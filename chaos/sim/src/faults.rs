@@ -173,15 +173,21 @@ impl World {
                 1 => Some(GroupId::CDC),
                 _ => random.pick(&ids),
             };
-            let Some(id) = id else { continue };
-            let members = self.group(id).members.clone();
-            let able = members.iter().copied();
-            let able: Vec<NodeId> = able
-                .filter(|node| self.has_majority(*node, &members))
-                .collect();
-            if let Some(successor) = random.pick(&able) {
-                self.depose(id, Some(successor));
+            if let Some(id) = id {
+                self.elect_anew(id, random);
             }
+        }
+    }
+
+    /// Gives a group one of the leaders that could win an election.
+    pub(crate) fn elect_anew(&mut self, id: GroupId, random: &mut Random) {
+        let members = self.group(id).members.clone();
+        let able = members.iter().copied();
+        let able: Vec<NodeId> = able
+            .filter(|node| self.has_majority(*node, &members))
+            .collect();
+        if let Some(successor) = random.pick(&able) {
+            self.depose(id, Some(successor));
         }
     }
 }

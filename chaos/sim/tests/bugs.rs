@@ -112,7 +112,7 @@ bugs! {
     conflicting_lock_granted: ConflictingLockGranted, 120;
     lease_not_awaited: LeaseNotAwaited, 120;
     file_lease_not_awaited: FileLeaseNotAwaited, 600;
-    long_lease_forgotten: LongLeaseForgotten, 600;
+    long_lease_forgotten: LongLeaseForgotten, 300;
     draft_not_recalled: DraftNotRecalled, 120;
     shared_blocks_discarded: SharedBlocksDiscarded, 120;
     outdated_conversion_accepted: OutdatedConversionAccepted, 120;

@@ -86,7 +86,9 @@ pub enum ClientError {
     #[error("the file takes no more data: {0}")]
     Closed(ClosedReason),
     /// `fsck` cannot write or read the files in which it sorts.
-    #[error("cannot use temporary files in {dir}: {cause}; set TMPDIR to a folder with more space")]
+    #[error(
+        "cannot use temporary files in {dir}: {cause}; set TMPDIR to a writable folder with free space"
+    )]
     TemporaryFiles {
         /// Their folder.
         dir: String,

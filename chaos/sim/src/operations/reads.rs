@@ -102,6 +102,10 @@ impl Act {
             }
             let mut last_us = asked_us + u64::from(lease.ms) * 1000 - 1;
             let is_long = u64::from(lease.ms) > LEASE_MS;
+            // Few long leases would meet a new leader by chance.
+            if is_long && random.below(2) == 0 {
+                sim.with(|world| world.elect_anew(group, random));
+            }
             if is_long && answers_recalls {
                 last_us = self.answer_recall((dir.shard(), client), last_us).await;
             }

@@ -6,7 +6,7 @@
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::shard::{ReleaseAction, ReleaseDentry, SnapshotKey};
-use eggs_proto::{InvalidArgument, Name, ReferenceId};
+use eggs_proto::{InvalidArgument, Name, ReferenceId, TransactionId};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::{DentryRecord, DentryTarget, LockedFor};
@@ -61,6 +61,11 @@ impl Operation for ReleaseDentry {
                 dir.close(state)?;
             }
             ReleaseAction::RemoveDeleted => {
+                // A file is only removed here by a rename that has linked it under its new name.
+                let target = linked_target(state, dentry.target, self.transaction);
+                if target != dentry.target {
+                    dir.set(state, &self.name, Some(DentryRecord { target, ..dentry }))?;
+                }
                 remove(state, &mut dir, &self.name, SnapshotOwnership::Owned)?;
                 dir.close(state)?;
             }
@@ -92,15 +97,9 @@ impl Operation for ReleaseDentry {
                 dir.close_untouched(state)?;
             }
             ReleaseAction::KeepLinked => {
-                let reference = ReferenceId::of_source(self.transaction);
                 let linked = DentryRecord {
                     lock: None,
-                    target: match dentry.target {
-                        DentryTarget::Inode(file) if file.shard() != state.shard => {
-                            DentryTarget::Reference(file, reference)
-                        }
-                        target => target,
-                    },
+                    target: linked_target(state, dentry.target, self.transaction),
                     ..dentry
                 };
                 let stays = dentry.target != DentryTarget::Placeholder;
@@ -109,6 +108,21 @@ impl Operation for ReleaseDentry {
             }
         }
         Ok(())
+    }
+}
+
+/// The target of the source of a link. If that name had no reference to a file of another shard,
+/// `AddReference` has given it one.
+fn linked_target(
+    state: &ShardState<'_>,
+    target: DentryTarget,
+    link: TransactionId,
+) -> DentryTarget {
+    match target {
+        DentryTarget::Inode(file) if !file.is_directory() && file.shard() != state.shard => {
+            DentryTarget::Reference(file, ReferenceId::of_source(link))
+        }
+        target => target,
     }
 }
 
@@ -200,6 +214,20 @@ mod tests {
         release(&mut bench, ROOT, "d", ReleaseAction::RemoveDeleted);
         let snapshots = bench.snapshots(ROOT);
         assert!(snapshots.len() == 1 && snapshots[0].owned && snapshots[0].inode == dir);
+    }
+
+    /// A rename goes on as a link if its source has other names. Another rename may replace that
+    /// source just then, with a file that has none.
+    #[test]
+    fn a_rename_by_link_leaves_its_reference_with_the_snapshot() {
+        let mut bench = Bench::new();
+        let inode = InodeId::new(InodeKind::File, eggs_proto::ShardId(9), 1);
+        lock_target(&mut bench, ROOT, "a", Replace::Files);
+        release(&mut bench, ROOT, "a", ReleaseAction::Set { inode });
+        lock(&mut bench, ROOT, "a", LockPurpose::Link { expected: None });
+        release(&mut bench, ROOT, "a", ReleaseAction::RemoveDeleted);
+        let reference = bench.snapshots(ROOT)[0].reference;
+        assert_eq!(reference, Some(ReferenceId::of_source(T1)));
     }
 
     #[test]
