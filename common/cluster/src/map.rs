@@ -208,7 +208,7 @@ impl ClusterClient {
         }
     }
 
-    /// Like [`ClusterClient::refresh`], unless the answer to a heartbeat has just confirmed the map.
+    /// Like [`ClusterClient::refresh`], unless a heartbeat has just confirmed the map.
     pub async fn refresh_unconfirmed(&self, timeout: Duration) -> Result<(), GroupError> {
         let (cache, known) = (&self.state.map, self.snapshot());
         let lacks_key =

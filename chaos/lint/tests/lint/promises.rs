@@ -21,7 +21,8 @@ fn is_cluster_test(name: &str) -> bool {
         return function.is_empty() && place.join("mod.rs").is_file();
     };
     let opening = if function.is_empty() { "" } else { "(" };
-    text.contains(&format!("#[test]\nfn {function}{opening}"))
+    let beginnings = ["#[test]\nfn", ")]\nasync fn"];
+    (beginnings.iter()).any(|test| text.contains(&format!("{test} {function}{opening}")))
 }
 
 #[test]

@@ -16,8 +16,8 @@ use crate::net::{PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResp
 use crate::node::NodeInner;
 use crate::node::scan_pace::ScanRounds;
 
-/// One probe in this time lists the groups that are quiesced under the peer. The peer disputes wrong
-/// entries.
+/// One probe in this time lists the groups that are quiesced under the peer. The peer disputes
+/// wrong entries.
 const CLAIM_EVERY: Duration = Duration::from_secs(1);
 /// Delay before the next probe after a failed connection.
 const RETRY_DELAY: Duration = Duration::from_millis(15);
