@@ -79,6 +79,14 @@ tests:
       - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
         eval_time: 170m
         exp_samples: [{labels: '{alertname="EggsfsScrubOverdue"}', value: 19}]
+  - name: EggsfsScrubOverdue
+    interval: 1m
+    input_series:
+      - {series: 'eggs_registry_finding_severity{cluster="a", instance="r1", node="shuckle0", code="SCRUB_BEHIND"}', values: '0x4 1x69 0x9'}
+    promql_expr_test:
+      - expr: sum by (alertname) (count_over_time(ALERTS{alertstate="firing", alertname!="EggsfsUnwatched"}[1d]))
+        eval_time: 90m
+        exp_samples: [{labels: '{alertname="EggsfsScrubOverdue"}', value: 10}]
   - name: EggsfsNoLeader
     interval: 1m
     input_series:

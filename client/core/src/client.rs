@@ -157,11 +157,18 @@ impl Client {
         Ok(self.inner.cluster.map())
     }
 
-    /// Like [`Client::reload_map`], at a cost that does not grow with the cluster. In a large one,
-    /// only the silences of collectors and of disks in trouble are current.
+    /// Like [`Client::reload_map`]. In a cluster with more than 1,000 disks, it fetches only the
+    /// changes, and the silences of collectors and of disks that are silent or not active.
     pub async fn refresh_silences(&self) -> Result<Arc<ClusterMap>, ClientError> {
         self.inner.cluster.refresh_silences(self.timeout).await?;
         Ok(self.inner.cluster.map())
+    }
+
+    /// Fetches the latencies and errors of all disks, in the order of their ids.
+    pub async fn disk_conditions(
+        &self,
+    ) -> Result<Vec<eggs_proto::registry::DiskCondition>, ClientError> {
+        Ok(self.inner.cluster.disks(self.timeout).await?)
     }
 
     /// Number of requests that this client and its clones sent to any server. Failed attempts

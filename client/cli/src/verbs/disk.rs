@@ -1,7 +1,6 @@
 //! `disk`: lists disks, and sets their states.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use eggs_proto::registry::{DiskCondition, Latency, RegistryRequest};
 use eggs_proto::{BlockServiceId, BlockServiceInfo, ClusterMap, ServiceState};
@@ -59,12 +58,7 @@ async fn list(context: &VerbContext) -> Result<ExitStatus, VerbFailure> {
 
 /// Fetches these facts. Empty if the registry does not answer.
 async fn conditions(context: &VerbContext) -> DiskConditions {
-    let disks = context
-        .client
-        .cluster()
-        .disks(Duration::from_secs(10))
-        .await;
-    let disks = disks.unwrap_or_default();
+    let disks = context.client.disk_conditions().await.unwrap_or_default();
     let by_service = disks.into_iter().map(|disk| (disk.pace.service, disk));
     by_service.collect()
 }

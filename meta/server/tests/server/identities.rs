@@ -225,6 +225,19 @@ async fn followers_answer_reads(c: &Cluster, dir: InodeId) {
     }
 }
 
+/// A follower sends the client to the leader, which refuses it.
+async fn no_replica_answers_reads(c: &Cluster, dir: InodeId) {
+    let call = encode(&eggs_proto::shard::ShardCall {
+        shard: dir.shard(),
+        request: ShardRequest::QueryAny(list_sorted(dir)),
+    });
+    for address in c.shards.values() {
+        let answer = c.ask(*address, MessageKind::Shard, call.clone()).await;
+        let answer: eggs_proto::CallResult<ShardReply> = answer.unwrap();
+        assert!(answer.is_err(), "{address}: {answer:?}");
+    }
+}
+
 #[tokio::test]
 async fn only_the_roots_of_an_identity_are_accessible() {
     let mut c = Cluster::start(3, 1).await;
@@ -249,6 +262,7 @@ async fn only_the_roots_of_an_identity_are_accessible() {
         }
     }
     followers_answer_reads(&c, read.1).await;
+    no_replica_answers_reads(&c, secret.1).await;
     for change in changes(write.1, write.2) {
         let text = format!("{change:?}");
         c.change(write.1, change).await.expect(&text);
