@@ -3,12 +3,12 @@
 KDIR ?= /lib/modules/$(shell uname -r)/build
 BUILD ?= build
 KARGS ?=
-SOURCES := $(wildcard *.c *.h) Kbuild
+SOURCES := Kbuild $(wildcard *.h $(addsuffix /*.[ch],codec codec/generated net cluster read write vfs tests/planted))
 
 all: module
 
 module: $(BUILD)/conftest.h
-	cp -pu $(SOURCES) $(BUILD)/
+	cp -pu --parents $(SOURCES) $(BUILD)/
 	$(MAKE) -C $(KDIR) M=$(abspath $(BUILD)) W=1 $(KARGS) modules
 
 $(BUILD)/conftest.h: conftest.sh
@@ -21,9 +21,9 @@ GOLDEN := $(wildcard ../common/proto/tests/golden/*.rs) ../blob/erasure/tests/co
 codec-test:
 	mkdir -p $(BUILD)
 	tests/golden.sh $(GOLDEN) >$(BUILD)/golden.inc
-	$(CC) -std=gnu11 -Wall -Wextra -Werror -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -I$(BUILD) \
-		-o $(BUILD)/codec tests/codec.c wire.c protocol.c messages.c changes.c erasure.c
-	$(BUILD)/codec
+	$(CC) -std=gnu11 -Wall -Wextra -Werror -g -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -I. -I$(BUILD) \
+		-o $(BUILD)/codec-test tests/codec.c codec/*.c codec/generated/protocol.c
+	$(BUILD)/codec-test
 
 test: codec-test
 	./test.sh

@@ -33,7 +33,7 @@ cp -R "$root/packages/debian" "$root/packages/server" "$root/packages/client" "$
 mkdir "$tree/server/conf" "$tree/monitoring"
 cp "$root/packages/monitoring/prometheus.yml" "$root/packages/monitoring/rules.yml" "$tree/monitoring"
 python3 "$root/packages/monitoring/boards.py" "$tree/monitoring/grafana"
-cp "$root"/kmod/*.[ch] "$root/kmod/Kbuild" "$root/kmod/Makefile" "$root/kmod/conftest.sh" "$root/kmod/README.md" "$tree/kmod"
+(cd "$root/kmod" && cp -R codec net cluster read write vfs ./*.h Kbuild Makefile conftest.sh README.md "$tree/kmod")
 for page in $SERVER; do cp "$programs/${page%.*}" "$tree/programs/server"; done
 for page in $CLIENT; do cp "$programs/${page%.*}" "$tree/programs/client"; done
 for package in server client; do

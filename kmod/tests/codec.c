@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "../changes.h"
-#include "../erasure.h"
+#include "codec/changes.h"
+#include "codec/erasure.h"
 
 static const struct golden {
 	const char *name;

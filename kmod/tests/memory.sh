@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2154 # test.sh reads this file
 # SPDX-License-Identifier: GPL-2.0-only
-# Memory that is refused again and again, in all places where the module asks for it. Takes a module of its own, see ../refuse.h.
+# Memory that is refused again and again, in all places where the module asks for it. Takes a module of its own, see planted/refuse.h.
 
 load_module() { # FOLDER
 	guest "cd /; umount /mnt/eggs && $unload && insmod /mnt/work/$1/eggsfs.ko" && guest_mount

@@ -7,7 +7,7 @@ use crate::{BODY_BYTES_MAX, BlockServiceId, ClusterMap, MapChanges, NodeId, QUOT
 /// Reading so many disks takes a millisecond. Up to this size, a cluster prefers exact figures to
 /// savings.
 pub const SMALL_CLUSTER_DISKS_MAX: usize = 1000;
-/// Most processes in a page. The kernel client refuses a full page (`kmod/messages.h`).
+/// Most processes in a page. The kernel client refuses a full page (`kmod/codec/messages.h`).
 pub const PAGE_NODES_MAX: usize = 20_000;
 /// Most disks in a page. The kernel client refuses a full page.
 pub const PAGE_DISKS_MAX: usize = 100_000;

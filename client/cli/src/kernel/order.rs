@@ -1,4 +1,4 @@
-//! `struct eggs_order` of `kmod/helper.h`.
+//! `struct eggs_order` of `kmod/net/helper.h`.
 
 use std::net::{Ipv6Addr, SocketAddr, SocketAddrV6};
 

@@ -104,7 +104,7 @@ impl<'a> CSource<'a> {
         (
             format!(
                 "/* {licence} */\n{note}\n#ifndef EGGSFS_PROTOCOL_H\n#define EGGSFS_PROTOCOL_H\n\n\
-                 #include \"wire.h\"\n\n{header}\n#endif\n"
+                 #include \"codec/wire.h\"\n\n{header}\n#endif\n"
             ),
             format!("// {licence}\n{note}\n#include \"protocol.h\"\n{code}"),
         )

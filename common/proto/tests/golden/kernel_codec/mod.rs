@@ -1,4 +1,4 @@
-//! Generates the codec of the kernel client, `kmod/protocol.h` and `kmod/protocol.c`, from the
+//! Generates the codec of the kernel client, `kmod/codec/generated/protocol.[ch]`, from the
 //! message types. The test fails if the files are not current. `make reference` writes them.
 
 mod c_source;
@@ -103,6 +103,6 @@ fn the_kernel_codec_is_current() {
 
     let (header, code) = source.finish();
     let kmod = Path::new(&std::env::var_os("CARGO_MANIFEST_DIR").unwrap()).join("../../kmod");
-    expect_file![kmod.join("protocol.h")].assert_eq(&header);
-    expect_file![kmod.join("protocol.c")].assert_eq(&code);
+    expect_file![kmod.join("codec/generated/protocol.h")].assert_eq(&header);
+    expect_file![kmod.join("codec/generated/protocol.c")].assert_eq(&code);
 }

@@ -1,0 +1,253 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/*
+ * The messages that change something, and what answers them. The rules of messages.h hold here,
+ * too.
+ */
+#ifndef EGGSFS_CHANGES_H
+#define EGGSFS_CHANGES_H
+
+#include "codec/messages.h"
+
+#define EGGS_TAG_BYTES 16
+#define EGGS_EXCLUDE_MAX 64
+#define EGGS_POLICY_ROWS_MAX 16
+/* Room for a change without its variable parts: content, values, lists. */
+#define EGGS_CHANGE_BYTES 2048
+
+/* What to do if a name is taken. */
+enum eggs_replace {
+	EGGS_REPLACE_NEVER = wire_replace_is_never,
+	EGGS_REPLACE_FILES = wire_replace_is_files,
+	EGGS_REPLACE_EXCHANGE = wire_replace_is_exchange,
+};
+
+enum eggs_xattr_mode {
+	EGGS_XATTR_SET = wire_xattr_mode_is_set,
+	EGGS_XATTR_CREATE = wire_xattr_mode_is_create,
+	EGGS_XATTR_REPLACE = wire_xattr_mode_is_replace,
+};
+
+struct eggs_name {
+	u64 dir;
+	const u8 *name;
+	u32 len;
+};
+
+struct eggs_new_attributes {
+	u32 mode;
+	u32 uid;
+	u32 gid;
+	bool has_mtime; /* else it is that of the change */
+	bool has_atime;
+	s64 mtime;
+	s64 atime;
+};
+
+enum eggs_time { EGGS_TIME_KEPT, EGGS_TIME_NOW, EGGS_TIME_AT };
+
+struct eggs_attribute_change {
+	bool has_mode;
+	bool has_uid;
+	bool has_gid;
+	u32 mode;
+	u32 uid;
+	u32 gid;
+	enum eggs_time set_mtime;
+	enum eggs_time set_atime;
+	s64 mtime;
+	s64 atime;
+};
+
+/* A file that is not published yet. */
+struct eggs_transient {
+	u64 file;
+	u64 cookie;
+};
+
+/* An extent to be stored in blocks. */
+struct eggs_new_extent {
+	u64 offset;
+	u64 size;
+	bool on_flash;
+	u8 data;
+	u8 parity;
+	u32 stripes;
+	u32 cell_bytes;
+	u64 sums[EGGS_CELLS_MAX];
+};
+
+/* Block services. */
+struct eggs_services {
+	u32 count;
+	u64 services[EGGS_EXCLUDE_MAX];
+};
+
+struct eggs_placed {
+	u8 index;
+	u64 service;
+	u64 block;
+	u64 size;
+	u64 sum;
+	u64 expiry;
+	u8 certificate[EGGS_TAG_BYTES];
+};
+
+struct eggs_proofs {
+	u32 count;
+	bool has[EGGS_CELLS_MAX];
+	u8 tags[EGGS_CELLS_MAX][EGGS_TAG_BYTES];
+};
+
+/* A transient file that is complete. */
+struct eggs_new_content {
+	struct eggs_transient transient;
+	const u8 *whole; /* its bytes; NULL if they are in extents */
+	u32 whole_len;
+};
+
+struct eggs_publication {
+	struct eggs_new_content content;
+	struct eggs_name name;
+	enum eggs_replace replace;
+	struct eggs_new_attributes attributes;
+	s64 ctime;
+};
+
+enum eggs_fate {
+	EGGS_SHOW = wire_draft_fate_is_show,
+	EGGS_SET_ASIDE = wire_draft_fate_is_set_aside,
+};
+
+enum eggs_commit_kind {
+	EGGS_APPEND = wire_content_change_is_append,
+	EGGS_EXTEND = wire_content_change_is_extend,
+	EGGS_REPLACE = wire_content_change_is_replace,
+};
+
+/* A change of the content of a file. */
+struct eggs_commit {
+	u64 file;
+	u64 cookie; /* if the file is a saved draft, else 0 */
+	enum eggs_fate at_deadline; /* of such a draft */
+	u64 client; /* the holder of the turn */
+	enum eggs_commit_kind kind;
+	struct eggs_new_content content; /* EGGS_APPEND has only bytes */
+	struct wire_content_stamp base; /* with version 0, EGGS_REPLACE replaces any content */
+	u64 start; /* of EGGS_EXTEND */
+	struct eggs_name place; /* where EGGS_REPLACE keeps the old version */
+	bool keeps_always;
+	bool has_mtime; /* else it is that of the change */
+	s64 mtime;
+};
+
+/* What a saved draft is meant for. */
+struct eggs_terms {
+	u64 owner;
+	struct eggs_name place;
+	u64 replaces; /* 0 for a new file */
+	enum eggs_fate at_deadline;
+};
+
+/* What one directory says about files below it. */
+struct eggs_policies {
+	u8 row_count; /* 0 if it says nothing about extents */
+	struct {
+		u64 bytes_max;
+		u8 data;
+		u8 parity;
+	} rows[EGGS_POLICY_ROWS_MAX];
+	bool has_flash;
+	bool has_stripe;
+	bool has_inline;
+	bool has_edit;
+	bool may_append;
+	bool is_retention_locked;
+	u64 flash_bytes_max;
+	u32 stripe_bytes;
+	u32 inline_bytes_max;
+};
+
+void eggs_put_transaction_head(struct eggs_writer *w, u64 client, u64 sequence);
+
+void eggs_put_make_directory(struct eggs_writer *w, const struct eggs_name *name,
+			     const struct eggs_new_attributes *attributes);
+void eggs_put_remove_directory(struct eggs_writer *w, const struct eggs_name *name);
+void eggs_put_move(struct eggs_writer *w, const struct eggs_name *from, const struct eggs_name *to,
+		   enum eggs_replace replace);
+void eggs_put_link(struct eggs_writer *w, u64 file, const struct eggs_name *from,
+		   const struct eggs_name *to);
+
+void eggs_put_create_file(struct eggs_writer *w, const struct eggs_name *name,
+			  enum eggs_replace replace, const struct eggs_new_attributes *attributes);
+void eggs_put_symlink(struct eggs_writer *w, const struct eggs_name *name, const void *target,
+		      u32 len, const struct eggs_new_attributes *attributes);
+void eggs_put_unlink(struct eggs_writer *w, const struct eggs_name *name);
+void eggs_put_add_name(struct eggs_writer *w, const struct eggs_name *from,
+		       const struct eggs_name *to, u64 file);
+/* Within a directory. */
+void eggs_put_rename(struct eggs_writer *w, const struct eggs_name *from,
+		     const struct eggs_name *to, enum eggs_replace replace);
+void eggs_put_set_attributes(struct eggs_writer *w, u64 inode,
+			     const struct eggs_attribute_change *change);
+void eggs_put_set_xattr(struct eggs_writer *w, u64 inode, const void *name, u32 name_len,
+			const void *value, u32 value_len, enum eggs_xattr_mode mode);
+void eggs_put_remove_xattr(struct eggs_writer *w, u64 inode, const void *name, u32 len);
+
+void eggs_put_reserve(struct eggs_writer *w, u64 dir, u8 count);
+void eggs_put_reserve_name(struct eggs_writer *w, const struct eggs_transient *transient,
+			   const struct eggs_name *name);
+void eggs_put_add_inline(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
+			 const void *bytes, u32 len);
+void eggs_put_add_hole(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
+		       u64 size);
+void eggs_put_add_extent(struct eggs_writer *w, const struct eggs_transient *transient,
+			 const struct eggs_new_extent *extent, const struct eggs_services *exclude);
+void eggs_put_replace_block(struct eggs_writer *w, const struct eggs_transient *transient,
+			    u64 offset, u8 index, const struct eggs_services *exclude);
+void eggs_put_certify(struct eggs_writer *w, const struct eggs_transient *transient, u64 offset,
+		      const struct eggs_proofs *proofs);
+void eggs_put_publish(struct eggs_writer *w, const struct eggs_publication *publication);
+void eggs_put_keep_alive(struct eggs_writer *w, const struct eggs_transient *transient);
+void eggs_put_scrap(struct eggs_writer *w, const struct eggs_transient *transient);
+void eggs_put_commit(struct eggs_writer *w, const struct eggs_commit *commit);
+void eggs_put_save_draft(struct eggs_writer *w, const struct eggs_new_content *content,
+			 const struct eggs_new_attributes *attributes,
+			 const struct eggs_terms *terms);
+void eggs_put_renew_draft(struct eggs_writer *w, const struct eggs_transient *draft,
+			  const struct eggs_terms *terms);
+void eggs_put_end_draft(struct eggs_writer *w, const struct eggs_transient *draft,
+			const struct eggs_terms *terms, enum eggs_fate fate);
+/* For the coordinator. */
+void eggs_put_set_aside(struct eggs_writer *w, u64 file, const struct eggs_name *place);
+void eggs_put_set_locks(struct eggs_writer *w, u64 file, u64 client, bool continues,
+			const struct wire_lock_range *locks, u32 count);
+/* A question. */
+void eggs_put_test_lock(struct eggs_writer *w, u64 file, u64 client,
+			const struct wire_lock_range *wanted);
+/* A whole call of a shard. */
+void eggs_put_await_recall(struct eggs_writer *w, u8 shard, u64 owner,
+			   struct wire_option_u64 answered);
+/* A question: what only directories have. */
+void eggs_put_directory(struct eggs_writer *w, u64 dir);
+
+void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed);
+
+int eggs_get_done_reply(struct eggs_reader *r);
+int eggs_get_linked_reply(struct eggs_reader *r, enum eggs_inode_kind kind, u64 *inode);
+int eggs_get_reserved_reply(struct eggs_reader *r, struct eggs_transient *transient);
+/* The number of blocks; eggs_get_placed reads one each. */
+int eggs_get_placed_reply(struct eggs_reader *r, u32 *count);
+void eggs_get_placed(struct eggs_reader *r, struct eggs_placed *placed);
+int eggs_get_directory_reply(struct eggs_reader *r, u64 *parent, struct eggs_policies *policies);
+/* @away is a draft that the coordinator has to set aside, or 0. */
+int eggs_get_committed_reply(struct eggs_reader *r, struct wire_attributes *attributes, u64 *away);
+/* -EAGAIN if there is a conflict. */
+int eggs_get_conflict_reply(struct eggs_reader *r, struct wire_lock_range *conflict);
+int eggs_get_recall_reply(struct eggs_reader *r, struct wire_option_u64 *recall);
+/* Of the coordinator. */
+int eggs_get_moved_reply(struct eggs_reader *r);
+int eggs_get_made_reply(struct eggs_reader *r, u64 *dir);
+/* Of a block service. */
+int eggs_get_written(struct eggs_reader *r, u8 *proof);
+
+#endif

@@ -1,0 +1,1594 @@
+/* SPDX-License-Identifier: GPL-2.0-only */
+/* Generated from common/proto by `make reference`. Do not edit. */
+#ifndef EGGSFS_PROTOCOL_H
+#define EGGSFS_PROTOCOL_H
+
+#include "codec/wire.h"
+
+#define EGGS_NAME_BYTES_MAX 255U
+#define EGGS_SYMLINK_BYTES_MAX 4095U
+#define EGGS_INLINE_BYTES_MAX 16384U
+#define EGGS_DATA_BLOCKS_MAX 16U
+#define EGGS_PARITY_BLOCKS_MAX 16U
+#define EGGS_STRIPES_MAX 4096U
+#define EGGS_BLOCK_BYTES_MAX 104857600U
+#define EGGS_EXTENT_BYTES_MAX 1073741824U
+#define EGGS_FILE_BYTES_MAX 1152921504606846976U
+#define EGGS_LIST_ENTRIES_MAX 4096U
+#define EGGS_XATTRS_MAX 128U
+#define EGGS_XATTR_VALUE_BYTES_MAX 65536U
+#define EGGS_TAIL_BYTES_MAX 65536U
+#define EGGS_DRAFT_RENEW_MS 3000U
+#define EGGS_LOCK_RENEW_MS 10000U
+#define EGGS_LOCK_RANGES_MAX 256U
+#define EGGS_PROTOCOL_VERSION 4U
+
+struct wire_option_u64 {
+	bool is_some;
+	u64 value;
+};
+void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v);
+
+struct wire_registry_request_map {
+	struct wire_option_u64 known;
+	struct wire_option_u64 known_fills;
+};
+void wire_put_registry_request_map(struct eggs_writer *w, const struct wire_registry_request_map *v);
+
+enum {
+	wire_registry_request_is_map = 0,
+	wire_registry_request_is_keys = 1,
+	wire_registry_request_is_register_node = 2,
+	wire_registry_request_is_heartbeat = 3,
+	wire_registry_request_is_set_service_state = 4,
+	wire_registry_request_is_health = 5,
+	wire_registry_request_is_claim = 6,
+	wire_registry_request_is_members = 7,
+	wire_registry_request_is_retire = 8,
+	wire_registry_request_is_space = 9,
+	wire_registry_request_is_pace = 10,
+	wire_registry_request_is_disks = 11,
+	wire_registry_request_is_succeed = 12,
+	wire_registry_request_is_confirm = 13,
+	wire_registry_request_is_schemes = 14,
+	wire_registry_request_is_metrics_address = 15,
+	wire_registry_request_is_root_schemes = 16,
+	wire_registry_request_is_set_quota = 17,
+	wire_registry_request_is_program = 18,
+	wire_registry_request_is_upgrade = 19,
+	wire_registry_request_is_raise_level = 20,
+	wire_registry_request_is_identities = 21,
+	wire_registry_request_is_issue_identity = 22,
+	wire_registry_request_is_revoke_identity = 23,
+	wire_registry_request_is_renew_identity = 24,
+	wire_registry_request_is_settings = 25,
+	wire_registry_request_is_change_setting = 26,
+	wire_registry_request_is_work = 27,
+	wire_registry_request_is_report_work = 28,
+	wire_registry_request_is_rate_share = 29,
+	wire_registry_request_is_describe = 30,
+	wire_registry_request_is_activity = 31,
+	wire_registry_request_is_report_replicas = 32,
+	wire_registry_request_is_position = 33,
+	wire_registry_request_is_claim_location = 34,
+	wire_registry_request_is_reviews = 35,
+	wire_registry_request_is_reviewed = 36,
+	wire_registry_request_is_last_known = 37,
+	wire_registry_request_is_note_recovery = 38,
+	wire_registry_request_is_lost_processes = 39,
+	wire_registry_request_is_data = 40,
+	wire_registry_request_is_note_data = 41,
+	wire_registry_request_is_clock = 42,
+	wire_registry_request_is_certificates = 43,
+	wire_registry_request_is_change_certificates = 44,
+	wire_registry_request_is_dashboard = 45,
+	wire_registry_request_is_map_part = 46,
+	wire_registry_request_is_damage = 47,
+};
+
+struct wire_registry_request {
+	u32 kind;
+	union {
+		struct wire_registry_request_map map;
+	};
+};
+void wire_put_registry_request(struct eggs_writer *w, const struct wire_registry_request *v);
+
+struct wire_block_facts {
+	u64 service;
+	u64 block;
+	u64 size;
+	u64 checksum;
+};
+void wire_put_block_facts(struct eggs_writer *w, const struct wire_block_facts *v);
+
+struct wire_block_request_write {
+	struct wire_block_facts facts;
+	u64 expiry;
+	const u8 *certificate;
+};
+void wire_put_block_request_write(struct eggs_writer *w, const struct wire_block_request_write *v);
+
+struct wire_block_request_read {
+	u64 service;
+	u64 block;
+	u32 page;
+	u32 pages;
+};
+void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v);
+
+struct wire_block_request_read_known {
+	u64 service;
+	u64 block;
+	u64 checksum;
+	u32 page;
+	u32 pages;
+};
+void wire_put_block_request_read_known(struct eggs_writer *w, const struct wire_block_request_read_known *v);
+
+enum {
+	wire_block_request_is_write = 0,
+	wire_block_request_is_read = 1,
+	wire_block_request_is_erase = 2,
+	wire_block_request_is_check = 3,
+	wire_block_request_is_list = 4,
+	wire_block_request_is_report = 5,
+	wire_block_request_is_damaged = 6,
+	wire_block_request_is_read_known = 7,
+	wire_block_request_is_locate = 8,
+	wire_block_request_is_describe = 9,
+	wire_block_request_is_store_forwards = 10,
+	wire_block_request_is_read_forwards = 11,
+};
+
+struct wire_block_request {
+	u32 kind;
+	union {
+		struct wire_block_request_write write;
+		struct wire_block_request_read read;
+		struct wire_block_request_read_known read_known;
+	};
+};
+void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v);
+
+struct wire_request_id {
+	u64 client;
+	u64 sequence;
+};
+void wire_put_request_id(struct eggs_writer *w, const struct wire_request_id *v);
+
+struct wire_shard_request_change {
+	struct wire_request_id id;
+};
+void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v);
+
+struct wire_recall_request {
+	u64 owner;
+	struct wire_option_u64 answered;
+};
+void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v);
+
+struct wire_entry_name {
+	u64 dir;
+	struct eggs_bytes name;
+};
+void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v);
+
+enum {
+	wire_file_place_is_name = 0,
+	wire_file_place_is_writer = 1,
+};
+
+struct wire_file_place {
+	u32 kind;
+	union {
+		struct wire_entry_name name;
+		u64 writer;
+	};
+};
+void wire_put_file_place(struct eggs_writer *w, const struct wire_file_place *v);
+
+struct wire_shard_request_query_placed {
+	struct wire_file_place place;
+};
+void wire_put_shard_request_query_placed(struct eggs_writer *w, const struct wire_shard_request_query_placed *v);
+
+struct wire_shard_request_change_placed {
+	struct wire_file_place place;
+	struct wire_request_id id;
+};
+void wire_put_shard_request_change_placed(struct eggs_writer *w, const struct wire_shard_request_change_placed *v);
+
+enum {
+	wire_shard_request_is_query = 0,
+	wire_shard_request_is_change = 1,
+	wire_shard_request_is_query_any = 2,
+	wire_shard_request_is_change_for = 3,
+	wire_shard_request_is_lease = 4,
+	wire_shard_request_is_await_recall = 5,
+	wire_shard_request_is_query_placed = 6,
+	wire_shard_request_is_change_placed = 7,
+	wire_shard_request_is_query_lent = 8,
+};
+
+struct wire_shard_request {
+	u32 kind;
+	union {
+		struct wire_shard_request_change change;
+		struct wire_recall_request await_recall;
+		struct wire_shard_request_query_placed query_placed;
+		struct wire_shard_request_change_placed change_placed;
+	};
+};
+void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v);
+
+struct wire_shard_call {
+	u8 shard;
+	struct wire_shard_request request;
+};
+void wire_put_shard_call(struct eggs_writer *w, const struct wire_shard_call *v);
+
+struct wire_shard_query_lookup {
+	u64 dir;
+	struct eggs_bytes name;
+};
+void wire_put_shard_query_lookup(struct eggs_writer *w, const struct wire_shard_query_lookup *v);
+
+struct wire_shard_query_stat {
+	u64 inode;
+};
+void wire_put_shard_query_stat(struct eggs_writer *w, const struct wire_shard_query_stat *v);
+
+struct wire_option_bytes {
+	bool is_some;
+	struct eggs_bytes value;
+};
+void wire_put_option_bytes(struct eggs_writer *w, const struct wire_option_bytes *v);
+
+struct wire_directory_cursor {
+	u64 hash;
+	struct wire_option_bytes name;
+};
+void wire_put_directory_cursor(struct eggs_writer *w, const struct wire_directory_cursor *v);
+
+struct wire_option_directory_cursor {
+	bool is_some;
+	struct wire_directory_cursor value;
+};
+void wire_put_option_directory_cursor(struct eggs_writer *w, const struct wire_option_directory_cursor *v);
+
+struct wire_shard_query_list {
+	u64 dir;
+	struct wire_option_directory_cursor after;
+	u32 limit;
+};
+void wire_put_shard_query_list(struct eggs_writer *w, const struct wire_shard_query_list *v);
+
+struct wire_shard_query_read_link {
+	u64 inode;
+};
+void wire_put_shard_query_read_link(struct eggs_writer *w, const struct wire_shard_query_read_link *v);
+
+struct wire_shard_query_extents {
+	u64 file;
+	u64 offset;
+	u32 limit;
+	struct wire_option_u64 cookie;
+	struct wire_option_u64 version;
+};
+void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard_query_extents *v);
+
+struct wire_shard_query_get_xattr {
+	u64 inode;
+	struct eggs_bytes name;
+};
+void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_shard_query_get_xattr *v);
+
+struct wire_shard_query_list_xattrs {
+	u64 inode;
+};
+void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v);
+
+struct wire_shard_query_directory_at_level {
+	u64 dir;
+	u32 level;
+};
+void wire_put_shard_query_directory_at_level(struct eggs_writer *w, const struct wire_shard_query_directory_at_level *v);
+
+enum {
+	wire_lock_space_is_flock = 0,
+	wire_lock_space_is_record = 1,
+	wire_lock_space_is_turn = 2,
+};
+
+struct wire_lock_space {
+	u32 kind;
+};
+void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v);
+
+enum {
+	wire_lock_kind_is_shared = 0,
+	wire_lock_kind_is_exclusive = 1,
+};
+
+struct wire_lock_kind {
+	u32 kind;
+};
+void wire_put_lock_kind(struct eggs_writer *w, const struct wire_lock_kind *v);
+
+struct wire_lock_range {
+	struct wire_lock_space space;
+	u64 first;
+	u64 last;
+	struct wire_lock_kind kind;
+};
+void wire_put_lock_range(struct eggs_writer *w, const struct wire_lock_range *v);
+
+struct wire_shard_query_test_lock {
+	u64 file;
+	u64 client;
+	struct wire_lock_range wanted;
+};
+void wire_put_shard_query_test_lock(struct eggs_writer *w, const struct wire_shard_query_test_lock *v);
+
+enum {
+	wire_shard_query_is_lookup = 0,
+	wire_shard_query_is_stat = 1,
+	wire_shard_query_is_list = 2,
+	wire_shard_query_is_read_link = 3,
+	wire_shard_query_is_extents = 4,
+	wire_shard_query_is_directory = 5,
+	wire_shard_query_is_snapshots = 6,
+	wire_shard_query_is_visit_transients = 7,
+	wire_shard_query_is_visit_directories = 8,
+	wire_shard_query_is_visit_files = 9,
+	wire_shard_query_is_visit_garbage = 10,
+	wire_shard_query_is_files_on_service = 11,
+	wire_shard_query_is_usage = 12,
+	wire_shard_query_is_walk = 13,
+	wire_shard_query_is_get_xattr = 14,
+	wire_shard_query_is_list_xattrs = 15,
+	wire_shard_query_is_audit = 16,
+	wire_shard_query_is_tree = 17,
+	wire_shard_query_is_audit_trees = 18,
+	wire_shard_query_is_directory_at_level = 19,
+	wire_shard_query_is_test_lock = 20,
+	wire_shard_query_is_owners = 21,
+	wire_shard_query_is_list_sorted = 22,
+	wire_shard_query_is_visit_snapshot_directories = 23,
+};
+
+struct wire_shard_query {
+	u32 kind;
+	union {
+		struct wire_shard_query_lookup lookup;
+		struct wire_shard_query_stat stat;
+		struct wire_shard_query_list list;
+		struct wire_shard_query_read_link read_link;
+		struct wire_shard_query_extents extents;
+		struct wire_shard_query_get_xattr get_xattr;
+		struct wire_shard_query_list_xattrs list_xattrs;
+		struct wire_shard_query_directory_at_level directory_at_level;
+		struct wire_shard_query_test_lock test_lock;
+	};
+};
+void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *v);
+
+struct wire_add_inline {
+	u64 file;
+	u64 cookie;
+	u64 offset;
+	struct eggs_bytes content;
+};
+void wire_put_add_inline(struct eggs_writer *w, const struct wire_add_inline *v);
+
+struct wire_add_hole {
+	u64 file;
+	u64 cookie;
+	u64 offset;
+	u64 size;
+};
+void wire_put_add_hole(struct eggs_writer *w, const struct wire_add_hole *v);
+
+enum {
+	wire_storage_class_is_hdd = 0,
+	wire_storage_class_is_flash = 1,
+};
+
+struct wire_storage_class {
+	u32 kind;
+};
+void wire_put_storage_class(struct eggs_writer *w, const struct wire_storage_class *v);
+
+struct wire_scheme {
+	u8 data;
+	u8 parity;
+};
+void wire_put_scheme(struct eggs_writer *w, const struct wire_scheme *v);
+
+struct wire_extent_layout {
+	struct wire_scheme scheme;
+	u32 stripes;
+	u32 cell_bytes;
+};
+void wire_put_extent_layout(struct eggs_writer *w, const struct wire_extent_layout *v);
+
+struct wire_list_u64 {
+	const u64 *items;
+	u32 count;
+};
+void wire_put_list_u64(struct eggs_writer *w, const struct wire_list_u64 *v);
+
+struct wire_new_extent {
+	u64 size;
+	struct wire_storage_class class;
+	struct wire_extent_layout layout;
+	struct wire_list_u64 checksums;
+	struct wire_list_u64 exclude;
+};
+void wire_put_new_extent(struct eggs_writer *w, const struct wire_new_extent *v);
+
+struct wire_option_bytes16 {
+	bool is_some;
+	const u8 *value;
+};
+void wire_put_option_bytes16(struct eggs_writer *w, const struct wire_option_bytes16 *v);
+
+struct wire_list_option_bytes16 {
+	const struct wire_option_bytes16 *items;
+	u32 count;
+};
+void wire_put_list_option_bytes16(struct eggs_writer *w, const struct wire_list_option_bytes16 *v);
+
+struct wire_u64_and_list_option_bytes16 {
+	u64 first;
+	struct wire_list_option_bytes16 second;
+};
+void wire_put_u64_and_list_option_bytes16(struct eggs_writer *w, const struct wire_u64_and_list_option_bytes16 *v);
+
+struct wire_option_u64_and_list_option_bytes16 {
+	bool is_some;
+	struct wire_u64_and_list_option_bytes16 value;
+};
+void wire_put_option_u64_and_list_option_bytes16(struct eggs_writer *w, const struct wire_option_u64_and_list_option_bytes16 *v);
+
+struct wire_add_extent {
+	u64 file;
+	u64 cookie;
+	u64 offset;
+	struct wire_new_extent extent;
+	struct wire_option_u64_and_list_option_bytes16 certify;
+};
+void wire_put_add_extent(struct eggs_writer *w, const struct wire_add_extent *v);
+
+struct wire_list_u8 {
+	const u8 *items;
+	u32 count;
+};
+void wire_put_list_u8(struct eggs_writer *w, const struct wire_list_u8 *v);
+
+struct wire_replace_blocks {
+	u64 file;
+	u64 cookie;
+	u64 offset;
+	struct wire_list_u8 indexes;
+	struct wire_list_u64 exclude;
+};
+void wire_put_replace_blocks(struct eggs_writer *w, const struct wire_replace_blocks *v);
+
+struct wire_certify_extent {
+	u64 file;
+	u64 cookie;
+	u64 offset;
+	struct wire_list_option_bytes16 proofs;
+};
+void wire_put_certify_extent(struct eggs_writer *w, const struct wire_certify_extent *v);
+
+struct wire_extent_proofs {
+	u64 offset;
+	struct wire_list_option_bytes16 proofs;
+};
+void wire_put_extent_proofs(struct eggs_writer *w, const struct wire_extent_proofs *v);
+
+struct wire_list_extent_proofs {
+	const struct wire_extent_proofs *items;
+	u32 count;
+};
+void wire_put_list_extent_proofs(struct eggs_writer *w, const struct wire_list_extent_proofs *v);
+
+struct wire_granted_extent {
+	u64 grant;
+	u64 cookie;
+	u64 size;
+	struct wire_extent_layout layout;
+	struct wire_list_u64 checksums;
+	struct wire_list_option_bytes16 proofs;
+};
+void wire_put_granted_extent(struct eggs_writer *w, const struct wire_granted_extent *v);
+
+enum {
+	wire_last_content_is_inlined = 0,
+	wire_last_content_is_proofs = 1,
+	wire_last_content_is_granted = 2,
+};
+
+struct wire_last_content {
+	u32 kind;
+	union {
+		struct eggs_bytes inlined;
+		struct wire_list_extent_proofs proofs;
+		struct wire_granted_extent granted;
+	};
+};
+void wire_put_last_content(struct eggs_writer *w, const struct wire_last_content *v);
+
+enum {
+	wire_replace_is_never = 0,
+	wire_replace_is_files = 1,
+	wire_replace_is_exchange = 2,
+};
+
+struct wire_replace {
+	u32 kind;
+};
+void wire_put_replace(struct eggs_writer *w, const struct wire_replace *v);
+
+struct wire_publish_target_name {
+	u64 dir;
+	struct eggs_bytes name;
+	struct wire_replace replace;
+};
+void wire_put_publish_target_name(struct eggs_writer *w, const struct wire_publish_target_name *v);
+
+struct wire_content_stamp {
+	u64 version;
+	u64 size;
+};
+void wire_put_content_stamp(struct eggs_writer *w, const struct wire_content_stamp *v);
+
+struct wire_option_content_stamp {
+	bool is_some;
+	struct wire_content_stamp value;
+};
+void wire_put_option_content_stamp(struct eggs_writer *w, const struct wire_option_content_stamp *v);
+
+struct wire_publish_target_version {
+	u64 dir;
+	struct eggs_bytes name;
+	u64 of;
+	struct wire_option_content_stamp content;
+};
+void wire_put_publish_target_version(struct eggs_writer *w, const struct wire_publish_target_version *v);
+
+enum {
+	wire_publish_target_is_name = 0,
+	wire_publish_target_is_version = 1,
+};
+
+struct wire_publish_target {
+	u32 kind;
+	union {
+		struct wire_publish_target_name name;
+		struct wire_publish_target_version version;
+	};
+};
+void wire_put_publish_target(struct eggs_writer *w, const struct wire_publish_target *v);
+
+struct wire_option_s64 {
+	bool is_some;
+	s64 value;
+};
+void wire_put_option_s64(struct eggs_writer *w, const struct wire_option_s64 *v);
+
+struct wire_new_attributes {
+	u32 mode;
+	u32 uid;
+	u32 gid;
+	struct wire_option_s64 mtime;
+	struct wire_option_s64 atime;
+};
+void wire_put_new_attributes(struct eggs_writer *w, const struct wire_new_attributes *v);
+
+struct wire_publish {
+	u64 file;
+	u64 cookie;
+	struct wire_last_content content;
+	struct wire_publish_target target;
+	struct wire_new_attributes attributes;
+	struct wire_option_s64 ctime;
+};
+void wire_put_publish(struct eggs_writer *w, const struct wire_publish *v);
+
+struct wire_create_file {
+	u64 dir;
+	struct eggs_bytes name;
+	struct wire_replace replace;
+	struct wire_new_attributes attributes;
+	struct eggs_bytes content;
+};
+void wire_put_create_file(struct eggs_writer *w, const struct wire_create_file *v);
+
+struct wire_create_symlink {
+	u64 dir;
+	struct eggs_bytes name;
+	struct eggs_bytes target;
+	struct wire_new_attributes attributes;
+};
+void wire_put_create_symlink(struct eggs_writer *w, const struct wire_create_symlink *v);
+
+struct wire_keep_alive {
+	u64 file;
+	u64 cookie;
+};
+void wire_put_keep_alive(struct eggs_writer *w, const struct wire_keep_alive *v);
+
+struct wire_scrap_transient {
+	u64 file;
+	u64 cookie;
+};
+void wire_put_scrap_transient(struct eggs_writer *w, const struct wire_scrap_transient *v);
+
+struct wire_unlink_file {
+	u64 dir;
+	struct eggs_bytes name;
+	struct wire_option_u64 expected;
+};
+void wire_put_unlink_file(struct eggs_writer *w, const struct wire_unlink_file *v);
+
+struct wire_add_name {
+	u64 dir;
+	struct eggs_bytes source;
+	struct eggs_bytes name;
+	u64 file;
+	struct wire_option_u64 over;
+};
+void wire_put_add_name(struct eggs_writer *w, const struct wire_add_name *v);
+
+struct wire_rename_dentry {
+	u64 dir;
+	struct eggs_bytes source;
+	struct eggs_bytes target;
+	struct wire_replace replace;
+};
+void wire_put_rename_dentry(struct eggs_writer *w, const struct wire_rename_dentry *v);
+
+struct wire_option_u32 {
+	bool is_some;
+	u32 value;
+};
+void wire_put_option_u32(struct eggs_writer *w, const struct wire_option_u32 *v);
+
+enum {
+	wire_new_time_is_now = 0,
+	wire_new_time_is_at = 1,
+};
+
+struct wire_new_time {
+	u32 kind;
+	union {
+		s64 at;
+	};
+};
+void wire_put_new_time(struct eggs_writer *w, const struct wire_new_time *v);
+
+struct wire_option_new_time {
+	bool is_some;
+	struct wire_new_time value;
+};
+void wire_put_option_new_time(struct eggs_writer *w, const struct wire_option_new_time *v);
+
+struct wire_attribute_change {
+	struct wire_option_u32 mode;
+	struct wire_option_u32 uid;
+	struct wire_option_u32 gid;
+	struct wire_option_new_time mtime;
+	struct wire_option_new_time atime;
+};
+void wire_put_attribute_change(struct eggs_writer *w, const struct wire_attribute_change *v);
+
+struct wire_set_attributes {
+	u64 inode;
+	struct wire_attribute_change change;
+};
+void wire_put_set_attributes(struct eggs_writer *w, const struct wire_set_attributes *v);
+
+struct wire_reserve_files {
+	u64 dir;
+	u8 count;
+};
+void wire_put_reserve_files(struct eggs_writer *w, const struct wire_reserve_files *v);
+
+struct wire_reserve_name {
+	u64 file;
+	u64 cookie;
+	u64 dir;
+	struct eggs_bytes name;
+};
+void wire_put_reserve_name(struct eggs_writer *w, const struct wire_reserve_name *v);
+
+enum {
+	wire_xattr_mode_is_set = 0,
+	wire_xattr_mode_is_create = 1,
+	wire_xattr_mode_is_replace = 2,
+};
+
+struct wire_xattr_mode {
+	u32 kind;
+};
+void wire_put_xattr_mode(struct eggs_writer *w, const struct wire_xattr_mode *v);
+
+struct wire_set_xattr {
+	u64 inode;
+	struct eggs_bytes name;
+	struct eggs_bytes value;
+	struct wire_xattr_mode mode;
+};
+void wire_put_set_xattr(struct eggs_writer *w, const struct wire_set_xattr *v);
+
+struct wire_remove_xattr {
+	u64 inode;
+	struct eggs_bytes name;
+};
+void wire_put_remove_xattr(struct eggs_writer *w, const struct wire_remove_xattr *v);
+
+struct wire_list_lock_range {
+	const struct wire_lock_range *items;
+	u32 count;
+};
+void wire_put_list_lock_range(struct eggs_writer *w, const struct wire_list_lock_range *v);
+
+struct wire_set_locks {
+	u64 file;
+	u64 client;
+	bool continues;
+	struct wire_list_lock_range locks;
+};
+void wire_put_set_locks(struct eggs_writer *w, const struct wire_set_locks *v);
+
+enum {
+	wire_draft_fate_is_show = 0,
+	wire_draft_fate_is_set_aside = 1,
+};
+
+struct wire_draft_fate {
+	u32 kind;
+};
+void wire_put_draft_fate(struct eggs_writer *w, const struct wire_draft_fate *v);
+
+struct wire_draft_access {
+	u64 cookie;
+	struct wire_draft_fate at_deadline;
+};
+void wire_put_draft_access(struct eggs_writer *w, const struct wire_draft_access *v);
+
+struct wire_option_draft_access {
+	bool is_some;
+	struct wire_draft_access value;
+};
+void wire_put_option_draft_access(struct eggs_writer *w, const struct wire_option_draft_access *v);
+
+struct wire_new_content {
+	u64 file;
+	u64 cookie;
+	struct wire_last_content last;
+};
+void wire_put_new_content(struct eggs_writer *w, const struct wire_new_content *v);
+
+struct wire_content_change_extend {
+	struct wire_content_stamp base;
+	u64 start;
+	struct wire_new_content content;
+};
+void wire_put_content_change_extend(struct eggs_writer *w, const struct wire_content_change_extend *v);
+
+enum {
+	wire_keep_old_is_always = 0,
+	wire_keep_old_is_sometimes = 1,
+};
+
+struct wire_keep_old {
+	u32 kind;
+};
+void wire_put_keep_old(struct eggs_writer *w, const struct wire_keep_old *v);
+
+struct wire_content_change_replace {
+	struct wire_option_content_stamp base;
+	struct wire_new_content content;
+	struct wire_entry_name place;
+	struct wire_keep_old keep;
+};
+void wire_put_content_change_replace(struct eggs_writer *w, const struct wire_content_change_replace *v);
+
+enum {
+	wire_content_change_is_append = 0,
+	wire_content_change_is_extend = 1,
+	wire_content_change_is_replace = 2,
+};
+
+struct wire_content_change {
+	u32 kind;
+	union {
+		struct eggs_bytes append;
+		struct wire_content_change_extend extend;
+		struct wire_content_change_replace replace;
+	};
+};
+void wire_put_content_change(struct eggs_writer *w, const struct wire_content_change *v);
+
+struct wire_commit_content {
+	u64 file;
+	struct wire_option_draft_access draft;
+	u64 client;
+	struct wire_content_change change;
+	struct wire_option_s64 mtime;
+};
+void wire_put_commit_content(struct eggs_writer *w, const struct wire_commit_content *v);
+
+struct wire_draft_terms {
+	u64 owner;
+	struct wire_entry_name place;
+	struct wire_option_u64 replaces;
+	struct wire_draft_fate at_deadline;
+};
+void wire_put_draft_terms(struct eggs_writer *w, const struct wire_draft_terms *v);
+
+struct wire_save_draft {
+	u64 file;
+	u64 cookie;
+	struct wire_new_content content;
+	struct wire_new_attributes attributes;
+	struct wire_option_s64 ctime;
+	struct wire_draft_terms terms;
+};
+void wire_put_save_draft(struct eggs_writer *w, const struct wire_save_draft *v);
+
+struct wire_renew_draft {
+	u64 file;
+	u64 cookie;
+	struct wire_draft_terms terms;
+};
+void wire_put_renew_draft(struct eggs_writer *w, const struct wire_renew_draft *v);
+
+struct wire_option_entry_name {
+	bool is_some;
+	struct wire_entry_name value;
+};
+void wire_put_option_entry_name(struct eggs_writer *w, const struct wire_option_entry_name *v);
+
+struct wire_end_draft {
+	u64 file;
+	u64 cookie;
+	struct wire_draft_fate fate;
+	struct wire_option_entry_name new_name;
+};
+void wire_put_end_draft(struct eggs_writer *w, const struct wire_end_draft *v);
+
+enum {
+	wire_shard_change_is_create_transient = 0,
+	wire_shard_change_is_add_inline = 1,
+	wire_shard_change_is_add_hole = 2,
+	wire_shard_change_is_add_extent = 3,
+	wire_shard_change_is_replace_blocks = 4,
+	wire_shard_change_is_certify_extent = 5,
+	wire_shard_change_is_publish = 6,
+	wire_shard_change_is_create_file = 7,
+	wire_shard_change_is_symlink = 8,
+	wire_shard_change_is_keep_alive = 9,
+	wire_shard_change_is_scrap = 10,
+	wire_shard_change_is_unlink = 11,
+	wire_shard_change_is_add_name = 12,
+	wire_shard_change_is_rename = 13,
+	wire_shard_change_is_set_attributes = 14,
+	wire_shard_change_is_set_policy = 15,
+	wire_shard_change_is_clear_policy = 16,
+	wire_shard_change_is_destroy_transient = 17,
+	wire_shard_change_is_collect_snapshot = 18,
+	wire_shard_change_is_begin_collect = 19,
+	wire_shard_change_is_scrap_foreign = 20,
+	wire_shard_change_is_remove_directory = 21,
+	wire_shard_change_is_garbage_erased = 22,
+	wire_shard_change_is_create_directory = 23,
+	wire_shard_change_is_abandon_directory = 24,
+	wire_shard_change_is_link_directory = 25,
+	wire_shard_change_is_lock_dentry = 26,
+	wire_shard_change_is_release_dentry = 27,
+	wire_shard_change_is_detach_directory = 28,
+	wire_shard_change_is_settle_directory = 29,
+	wire_shard_change_is_create_with_extent = 30,
+	wire_shard_change_is_undelete = 31,
+	wire_shard_change_is_revive_directory = 32,
+	wire_shard_change_is_lock_version = 33,
+	wire_shard_change_is_restore_dentry = 34,
+	wire_shard_change_is_reserve = 35,
+	wire_shard_change_is_reserve_name = 36,
+	wire_shard_change_is_set_xattr = 37,
+	wire_shard_change_is_remove_xattr = 38,
+	wire_shard_change_is_repair = 39,
+	wire_shard_change_is_report_trees = 40,
+	wire_shard_change_is_settle_trees = 41,
+	wire_shard_change_is_advance_time = 42,
+	wire_shard_change_is_begin_heal = 43,
+	wire_shard_change_is_finish_heal = 44,
+	wire_shard_change_is_share_extents = 45,
+	wire_shard_change_is_add_reference = 46,
+	wire_shard_change_is_drop_reference = 47,
+	wire_shard_change_is_report_references = 48,
+	wire_shard_change_is_settle_references = 49,
+	wire_shard_change_is_assign_to_hdd = 50,
+	wire_shard_change_is_set_locks = 51,
+	wire_shard_change_is_commit = 52,
+	wire_shard_change_is_save_draft = 53,
+	wire_shard_change_is_renew_draft = 54,
+	wire_shard_change_is_end_draft = 55,
+	wire_shard_change_is_watch_files = 56,
+	wire_shard_change_is_settle_abandoned = 57,
+	wire_shard_change_is_convert_extent = 58,
+	wire_shard_change_is_mark_blocks = 59,
+	wire_shard_change_is_relink_extent = 60,
+	wire_shard_change_is_discard_unnamed = 61,
+	wire_shard_change_is_mark_deleted = 62,
+	wire_shard_change_is_discard_version = 63,
+	wire_shard_change_is_loan = 64,
+	wire_shard_change_is_allow_long_leases = 65,
+};
+
+struct wire_shard_change {
+	u32 kind;
+	union {
+		struct wire_add_inline add_inline;
+		struct wire_add_hole add_hole;
+		struct wire_add_extent add_extent;
+		struct wire_replace_blocks replace_blocks;
+		struct wire_certify_extent certify_extent;
+		struct wire_publish publish;
+		struct wire_create_file create_file;
+		struct wire_create_symlink symlink;
+		struct wire_keep_alive keep_alive;
+		struct wire_scrap_transient scrap;
+		struct wire_unlink_file unlink;
+		struct wire_add_name add_name;
+		struct wire_rename_dentry rename;
+		struct wire_set_attributes set_attributes;
+		struct wire_reserve_files reserve;
+		struct wire_reserve_name reserve_name;
+		struct wire_set_xattr set_xattr;
+		struct wire_remove_xattr remove_xattr;
+		struct wire_set_locks set_locks;
+		struct wire_commit_content commit;
+		struct wire_save_draft save_draft;
+		struct wire_renew_draft renew_draft;
+		struct wire_end_draft end_draft;
+	};
+};
+void wire_put_shard_change(struct eggs_writer *w, const struct wire_shard_change *v);
+
+struct wire_cdc_request_run {
+	struct wire_request_id id;
+};
+void wire_put_cdc_request_run(struct eggs_writer *w, const struct wire_cdc_request_run *v);
+
+enum {
+	wire_cdc_request_is_run = 0,
+	wire_cdc_request_is_status = 1,
+	wire_cdc_request_is_audit = 2,
+	wire_cdc_request_is_repair_parent = 3,
+};
+
+struct wire_cdc_request {
+	u32 kind;
+	union {
+		struct wire_cdc_request_run run;
+	};
+};
+void wire_put_cdc_request(struct eggs_writer *w, const struct wire_cdc_request *v);
+
+struct wire_cdc_operation_make_directory {
+	struct wire_entry_name entry;
+	struct wire_new_attributes attributes;
+};
+void wire_put_cdc_operation_make_directory(struct eggs_writer *w, const struct wire_cdc_operation_make_directory *v);
+
+struct wire_removal_condition {
+	u64 dir;
+	struct eggs_bytes without;
+};
+void wire_put_removal_condition(struct eggs_writer *w, const struct wire_removal_condition *v);
+
+struct wire_option_removal_condition {
+	bool is_some;
+	struct wire_removal_condition value;
+};
+void wire_put_option_removal_condition(struct eggs_writer *w, const struct wire_option_removal_condition *v);
+
+struct wire_cdc_operation_remove_directory {
+	struct wire_entry_name entry;
+	struct wire_option_removal_condition condition;
+};
+void wire_put_cdc_operation_remove_directory(struct eggs_writer *w, const struct wire_cdc_operation_remove_directory *v);
+
+struct wire_cdc_operation_rename {
+	struct wire_entry_name source;
+	struct wire_entry_name target;
+	struct wire_replace replace;
+};
+void wire_put_cdc_operation_rename(struct eggs_writer *w, const struct wire_cdc_operation_rename *v);
+
+struct wire_cdc_operation_link {
+	u64 file;
+	struct wire_entry_name source;
+	struct wire_entry_name target;
+};
+void wire_put_cdc_operation_link(struct eggs_writer *w, const struct wire_cdc_operation_link *v);
+
+struct wire_cdc_operation_set_aside {
+	u64 file;
+	struct wire_entry_name place;
+};
+void wire_put_cdc_operation_set_aside(struct eggs_writer *w, const struct wire_cdc_operation_set_aside *v);
+
+enum {
+	wire_cdc_operation_is_make_directory = 0,
+	wire_cdc_operation_is_remove_directory = 1,
+	wire_cdc_operation_is_rename = 2,
+	wire_cdc_operation_is_undelete_directory = 3,
+	wire_cdc_operation_is_link = 4,
+	wire_cdc_operation_is_set_aside = 5,
+};
+
+struct wire_cdc_operation {
+	u32 kind;
+	union {
+		struct wire_cdc_operation_make_directory make_directory;
+		struct wire_cdc_operation_remove_directory remove_directory;
+		struct wire_cdc_operation_rename rename;
+		struct wire_cdc_operation_link link;
+		struct wire_cdc_operation_set_aside set_aside;
+	};
+};
+void wire_put_cdc_operation(struct eggs_writer *w, const struct wire_cdc_operation *v);
+
+struct wire_node_info {
+	u64 node;
+	struct eggs_bytes address;
+	u64 last_seen;
+	u64 started;
+};
+void wire_get_node_info(struct eggs_reader *r, struct wire_node_info *v);
+void wire_get_list_node_info(struct eggs_reader *r, struct eggs_list *v);
+void wire_get_storage_class(struct eggs_reader *r, struct wire_storage_class *v);
+
+enum {
+	wire_service_state_is_active = 0,
+	wire_service_state_is_no_read = 1,
+	wire_service_state_is_no_write = 2,
+	wire_service_state_is_stale = 3,
+	wire_service_state_is_decommissioned = 4,
+};
+
+struct wire_service_state {
+	u32 kind;
+};
+void wire_get_service_state(struct eggs_reader *r, struct wire_service_state *v);
+
+struct wire_block_service_info {
+	u64 service;
+	u64 node;
+	u32 domain;
+	struct wire_storage_class class;
+	struct wire_service_state state;
+	u64 capacity_bytes;
+	u64 available_bytes;
+	u64 used_bytes;
+	u64 blocks;
+	u64 last_seen;
+};
+void wire_get_block_service_info(struct eggs_reader *r, struct wire_block_service_info *v);
+void wire_get_list_block_service_info(struct eggs_reader *r, struct eggs_list *v);
+void wire_get_list_u64(struct eggs_reader *r, struct eggs_list *v);
+void wire_get_option_u64(struct eggs_reader *r, struct wire_option_u64 *v);
+
+struct wire_group_info {
+	struct eggs_list replicas;
+	struct wire_option_u64 leader;
+};
+void wire_get_group_info(struct eggs_reader *r, struct wire_group_info *v);
+void wire_get_list_group_info(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_quota_limits {
+	struct wire_option_u64 bytes_max;
+	struct wire_option_u64 files_max;
+	bool counts_old;
+};
+void wire_get_quota_limits(struct eggs_reader *r, struct wire_quota_limits *v);
+
+struct wire_quota {
+	u64 dir;
+	struct wire_quota_limits limits;
+};
+void wire_get_quota(struct eggs_reader *r, struct wire_quota *v);
+void wire_get_list_quota(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_cluster_map {
+	u64 epoch;
+	u64 time;
+	struct eggs_list nodes;
+	struct eggs_list services;
+	struct eggs_list groups;
+	struct eggs_list quotas;
+	u32 level;
+	u64 fill_epoch;
+};
+void wire_get_cluster_map(struct eggs_reader *r, struct wire_cluster_map *v);
+
+enum {
+	wire_registry_reply_is_done = 0,
+	wire_registry_reply_is_unchanged = 1,
+	wire_registry_reply_is_map = 2,
+	wire_registry_reply_is_keys = 3,
+	wire_registry_reply_is_health = 4,
+	wire_registry_reply_is_members = 5,
+	wire_registry_reply_is_disks = 6,
+	wire_registry_reply_is_succession = 7,
+	wire_registry_reply_is_admission = 8,
+	wire_registry_reply_is_upgrade = 9,
+	wire_registry_reply_is_identities = 10,
+	wire_registry_reply_is_issued = 11,
+	wire_registry_reply_is_certificates = 12,
+	wire_registry_reply_is_settings = 13,
+	wire_registry_reply_is_work = 14,
+	wire_registry_reply_is_rate_share = 15,
+	wire_registry_reply_is_position = 16,
+	wire_registry_reply_is_verdicts = 17,
+	wire_registry_reply_is_reviews = 18,
+	wire_registry_reply_is_last_known = 19,
+	wire_registry_reply_is_lost_processes = 20,
+	wire_registry_reply_is_data = 21,
+	wire_registry_reply_is_clock = 22,
+	wire_registry_reply_is_grant = 23,
+	wire_registry_reply_is_grants = 24,
+	wire_registry_reply_is_heard = 25,
+	wire_registry_reply_is_map_changes = 26,
+	wire_registry_reply_is_nodes = 27,
+};
+
+struct wire_registry_reply {
+	u32 kind;
+	union {
+		struct wire_cluster_map map;
+	};
+};
+void wire_get_registry_reply(struct eggs_reader *r, struct wire_registry_reply *v);
+
+struct wire_block_reply_written {
+	const u8 *proof;
+};
+void wire_get_block_reply_written(struct eggs_reader *r, struct wire_block_reply_written *v);
+
+struct wire_block_reply_pages {
+	struct eggs_list checksums;
+};
+void wire_get_block_reply_pages(struct eggs_reader *r, struct wire_block_reply_pages *v);
+
+enum {
+	wire_block_reply_is_written = 0,
+	wire_block_reply_is_pages = 1,
+	wire_block_reply_is_erased = 2,
+	wire_block_reply_is_checked = 3,
+	wire_block_reply_is_blocks = 4,
+	wire_block_reply_is_noted = 5,
+	wire_block_reply_is_damaged = 6,
+	wire_block_reply_is_positions = 7,
+	wire_block_reply_is_described = 8,
+	wire_block_reply_is_forwards = 9,
+};
+
+struct wire_block_reply {
+	u32 kind;
+	union {
+		struct wire_block_reply_written written;
+		struct wire_block_reply_pages pages;
+	};
+};
+void wire_get_block_reply(struct eggs_reader *r, struct wire_block_reply *v);
+
+struct wire_attributes {
+	u64 inode;
+	u64 size;
+	u64 physical_bytes;
+	u32 links;
+	u32 mode;
+	u32 uid;
+	u32 gid;
+	s64 mtime;
+	s64 ctime;
+	s64 atime;
+	s64 created;
+	u64 version;
+};
+void wire_get_attributes(struct eggs_reader *r, struct wire_attributes *v);
+
+struct wire_option_attributes {
+	bool is_some;
+	struct wire_attributes value;
+};
+void wire_get_option_attributes(struct eggs_reader *r, struct wire_option_attributes *v);
+
+struct wire_dentry {
+	u64 inode;
+	u64 created;
+	struct wire_option_attributes attributes;
+};
+void wire_get_dentry(struct eggs_reader *r, struct wire_dentry *v);
+
+struct wire_list_entry {
+	u64 hash;
+	struct eggs_bytes name;
+	struct wire_dentry dentry;
+};
+void wire_get_list_entry(struct eggs_reader *r, struct wire_list_entry *v);
+void wire_get_list_list_entry(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_shard_reply_listing {
+	struct eggs_list entries;
+	bool more;
+};
+void wire_get_shard_reply_listing(struct eggs_reader *r, struct wire_shard_reply_listing *v);
+void wire_get_scheme(struct eggs_reader *r, struct wire_scheme *v);
+void wire_get_extent_layout(struct eggs_reader *r, struct wire_extent_layout *v);
+
+enum {
+	wire_block_state_is_pending = 0,
+	wire_block_state_is_stored = 1,
+	wire_block_state_is_missing = 2,
+	wire_block_state_is_damaged = 3,
+};
+
+struct wire_block_state {
+	u32 kind;
+};
+void wire_get_block_state(struct eggs_reader *r, struct wire_block_state *v);
+
+struct wire_extent_block {
+	u64 block;
+	u64 service;
+	u64 checksum;
+	struct wire_block_state state;
+};
+void wire_get_extent_block(struct eggs_reader *r, struct wire_extent_block *v);
+void wire_get_list_extent_block(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_extent_body_blocks {
+	struct wire_storage_class class;
+	struct wire_extent_layout layout;
+	struct eggs_list blocks;
+};
+void wire_get_extent_body_blocks(struct eggs_reader *r, struct wire_extent_body_blocks *v);
+
+enum {
+	wire_extent_body_is_inlined = 0,
+	wire_extent_body_is_hole = 1,
+	wire_extent_body_is_blocks = 2,
+};
+
+struct wire_extent_body {
+	u32 kind;
+	union {
+		struct eggs_bytes inlined;
+		struct wire_extent_body_blocks blocks;
+	};
+};
+void wire_get_extent_body(struct eggs_reader *r, struct wire_extent_body *v);
+
+struct wire_extent {
+	u64 offset;
+	u64 size;
+	struct wire_extent_body body;
+};
+void wire_get_extent(struct eggs_reader *r, struct wire_extent *v);
+void wire_get_list_extent(struct eggs_reader *r, struct eggs_list *v);
+void wire_get_content_stamp(struct eggs_reader *r, struct wire_content_stamp *v);
+
+struct wire_shard_reply_extents {
+	struct eggs_list extents;
+	bool more;
+	struct wire_content_stamp content;
+};
+void wire_get_shard_reply_extents(struct eggs_reader *r, struct wire_shard_reply_extents *v);
+void wire_get_option_u32(struct eggs_reader *r, struct wire_option_u32 *v);
+
+struct wire_snapshot_policy {
+	struct wire_option_u64 keep_ms;
+	struct wire_option_u32 keep_versions;
+	bool versioned;
+};
+void wire_get_snapshot_policy(struct eggs_reader *r, struct wire_snapshot_policy *v);
+
+struct wire_extent_row {
+	u64 extent_bytes_max;
+	struct wire_scheme scheme;
+};
+void wire_get_extent_row(struct eggs_reader *r, struct wire_extent_row *v);
+void wire_get_list_extent_row(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_extent_policy {
+	struct eggs_list rows;
+};
+void wire_get_extent_policy(struct eggs_reader *r, struct wire_extent_policy *v);
+
+struct wire_class_policy {
+	u64 flash_bytes_max;
+};
+void wire_get_class_policy(struct eggs_reader *r, struct wire_class_policy *v);
+
+struct wire_stripe_policy {
+	u32 stripe_bytes;
+};
+void wire_get_stripe_policy(struct eggs_reader *r, struct wire_stripe_policy *v);
+
+struct wire_inline_policy {
+	u32 inline_bytes_max;
+};
+void wire_get_inline_policy(struct eggs_reader *r, struct wire_inline_policy *v);
+
+struct wire_age_policy {
+	struct wire_option_u64 hdd_after_ms;
+};
+void wire_get_age_policy(struct eggs_reader *r, struct wire_age_policy *v);
+
+enum {
+	wire_edit_policy_is_off = 0,
+	wire_edit_policy_is_append = 1,
+	wire_edit_policy_is_on = 2,
+};
+
+struct wire_edit_policy {
+	u32 kind;
+};
+void wire_get_edit_policy(struct eggs_reader *r, struct wire_edit_policy *v);
+
+enum {
+	wire_durability_policy_is_close = 0,
+	wire_durability_policy_is_fsync = 1,
+};
+
+struct wire_durability_policy {
+	u32 kind;
+};
+void wire_get_durability_policy(struct eggs_reader *r, struct wire_durability_policy *v);
+
+enum {
+	wire_policy_is_snapshot = 0,
+	wire_policy_is_extent = 1,
+	wire_policy_is_class = 2,
+	wire_policy_is_stripe = 3,
+	wire_policy_is_inlined = 4,
+	wire_policy_is_age = 5,
+	wire_policy_is_edit = 6,
+	wire_policy_is_durability = 7,
+};
+
+struct wire_policy {
+	u32 kind;
+	union {
+		struct wire_snapshot_policy snapshot;
+		struct wire_extent_policy extent;
+		struct wire_class_policy class;
+		struct wire_stripe_policy stripe;
+		struct wire_inline_policy inlined;
+		struct wire_age_policy age;
+		struct wire_edit_policy edit;
+		struct wire_durability_policy durability;
+	};
+};
+void wire_get_policy(struct eggs_reader *r, struct wire_policy *v);
+void wire_get_list_policy(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_directory_info {
+	struct wire_attributes attributes;
+	u64 parent;
+	struct eggs_list policies;
+	bool removed;
+	u64 snapshots;
+	bool has_retention_lock;
+};
+void wire_get_directory_info(struct eggs_reader *r, struct wire_directory_info *v);
+void wire_get_block_facts(struct eggs_reader *r, struct wire_block_facts *v);
+
+struct wire_placed_block {
+	u8 index;
+	struct wire_block_facts facts;
+	u64 expiry;
+	const u8 *certificate;
+};
+void wire_get_placed_block(struct eggs_reader *r, struct wire_placed_block *v);
+void wire_get_list_placed_block(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_new_dentry {
+	u64 inode;
+	u64 created;
+};
+void wire_get_new_dentry(struct eggs_reader *r, struct wire_new_dentry *v);
+
+struct wire_u64_and_u64 {
+	u64 first;
+	u64 second;
+};
+void wire_get_u64_and_u64(struct eggs_reader *r, struct wire_u64_and_u64 *v);
+void wire_get_list_u64_and_u64(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_xattr {
+	struct eggs_bytes name;
+	struct eggs_bytes value;
+};
+void wire_get_xattr(struct eggs_reader *r, struct wire_xattr *v);
+void wire_get_list_xattr(struct eggs_reader *r, struct eggs_list *v);
+
+struct wire_committed_file {
+	struct wire_attributes attributes;
+	struct wire_option_u64 away;
+};
+void wire_get_committed_file(struct eggs_reader *r, struct wire_committed_file *v);
+void wire_get_lock_space(struct eggs_reader *r, struct wire_lock_space *v);
+void wire_get_lock_kind(struct eggs_reader *r, struct wire_lock_kind *v);
+void wire_get_lock_range(struct eggs_reader *r, struct wire_lock_range *v);
+
+struct wire_option_lock_range {
+	bool is_some;
+	struct wire_lock_range value;
+};
+void wire_get_option_lock_range(struct eggs_reader *r, struct wire_option_lock_range *v);
+
+enum {
+	wire_shard_reply_is_done = 0,
+	wire_shard_reply_is_dentry = 1,
+	wire_shard_reply_is_attributes = 2,
+	wire_shard_reply_is_listing = 3,
+	wire_shard_reply_is_target = 4,
+	wire_shard_reply_is_extents = 5,
+	wire_shard_reply_is_directory = 6,
+	wire_shard_reply_is_snapshots = 7,
+	wire_shard_reply_is_transients = 8,
+	wire_shard_reply_is_inodes = 9,
+	wire_shard_reply_is_garbage = 10,
+	wire_shard_reply_is_usage = 11,
+	wire_shard_reply_is_transient = 12,
+	wire_shard_reply_is_placed = 13,
+	wire_shard_reply_is_linked = 14,
+	wire_shard_reply_is_progress = 15,
+	wire_shard_reply_is_dentry_locked = 16,
+	wire_shard_reply_is_walked = 17,
+	wire_shard_reply_is_started = 18,
+	wire_shard_reply_is_reserved = 19,
+	wire_shard_reply_is_xattr = 20,
+	wire_shard_reply_is_xattrs = 21,
+	wire_shard_reply_is_audit = 22,
+	wire_shard_reply_is_tree = 23,
+	wire_shard_reply_is_trees_taken = 24,
+	wire_shard_reply_is_tree_audit = 25,
+	wire_shard_reply_is_shared = 26,
+	wire_shard_reply_is_leased = 27,
+	wire_shard_reply_is_committed = 28,
+	wire_shard_reply_is_lock_conflict = 29,
+	wire_shard_reply_is_recall = 30,
+	wire_shard_reply_is_watched = 31,
+	wire_shard_reply_is_owners = 32,
+	wire_shard_reply_is_sorted = 33,
+	wire_shard_reply_is_lent = 34,
+};
+
+struct wire_shard_reply {
+	u32 kind;
+	union {
+		struct wire_dentry dentry;
+		struct wire_attributes attributes;
+		struct wire_shard_reply_listing listing;
+		struct eggs_bytes target;
+		struct wire_shard_reply_extents extents;
+		struct wire_directory_info directory;
+		struct eggs_list placed;
+		struct wire_new_dentry linked;
+		struct eggs_list reserved;
+		struct eggs_bytes xattr;
+		struct eggs_list xattrs;
+		struct wire_committed_file committed;
+		struct wire_option_lock_range lock_conflict;
+		struct wire_option_u64 recall;
+	};
+};
+void wire_get_shard_reply(struct eggs_reader *r, struct wire_shard_reply *v);
+
+enum {
+	wire_cdc_reply_is_done = 0,
+	wire_cdc_reply_is_made = 1,
+	wire_cdc_reply_is_status = 2,
+	wire_cdc_reply_is_audit = 3,
+};
+
+struct wire_cdc_reply {
+	u32 kind;
+	union {
+		u64 made;
+	};
+};
+void wire_get_cdc_reply(struct eggs_reader *r, struct wire_cdc_reply *v);
+
+struct wire_call_error_not_leader {
+	struct wire_option_u64 leader;
+};
+void wire_get_call_error_not_leader(struct eggs_reader *r, struct wire_call_error_not_leader *v);
+
+enum {
+	wire_call_error_is_refused = 0,
+	wire_call_error_is_not_leader = 1,
+	wire_call_error_is_not_hosted = 2,
+	wire_call_error_is_overloaded = 3,
+	wire_call_error_is_deadline = 4,
+	wire_call_error_is_unavailable = 5,
+	wire_call_error_is_malformed = 6,
+	wire_call_error_is_forbidden = 7,
+};
+
+struct wire_call_error {
+	u32 kind;
+	union {
+		struct wire_call_error_not_leader not_leader;
+	};
+};
+void wire_get_call_error(struct eggs_reader *r, struct wire_call_error *v);
+
+enum {
+	wire_block_refusal_is_not_found = 0,
+	wire_block_refusal_is_wrong_service = 1,
+	wire_block_refusal_is_bad_certificate = 2,
+	wire_block_refusal_is_expired = 3,
+	wire_block_refusal_is_bad_payload = 4,
+	wire_block_refusal_is_was_erased = 5,
+	wire_block_refusal_is_bad_range = 6,
+	wire_block_refusal_is_no_space = 7,
+	wire_block_refusal_is_disk_failed = 8,
+	wire_block_refusal_is_damaged = 9,
+	wire_block_refusal_is_overloaded = 10,
+	wire_block_refusal_is_forbidden = 11,
+	wire_block_refusal_is_malformed = 12,
+	wire_block_refusal_is_unreadable = 13,
+	wire_block_refusal_is_unsupported = 14,
+	wire_block_refusal_is_denied = 15,
+};
+
+enum {
+	wire_refusal_is_not_found = 0,
+	wire_refusal_is_exists = 1,
+	wire_refusal_is_not_directory = 2,
+	wire_refusal_is_is_directory = 3,
+	wire_refusal_is_not_empty = 4,
+	wire_refusal_is_wrong_shard = 5,
+	wire_refusal_is_bad_cookie = 6,
+	wire_refusal_is_not_transient = 7,
+	wire_refusal_is_expired = 8,
+	wire_refusal_is_bad_extent = 9,
+	wire_refusal_is_bad_proof = 10,
+	wire_refusal_is_not_certified = 11,
+	wire_refusal_is_no_space = 12,
+	wire_refusal_is_locked = 13,
+	wire_refusal_is_needs_coordinator = 14,
+	wire_refusal_is_loop = 15,
+	wire_refusal_is_forbidden = 16,
+	wire_refusal_is_invalid = 17,
+	wire_refusal_is_unsupported = 18,
+	wire_refusal_is_bad_policy = 19,
+	wire_refusal_is_changed = 20,
+	wire_refusal_is_no_snapshot = 21,
+	wire_refusal_is_no_attribute = 22,
+	wire_refusal_is_attributes_full = 23,
+	wire_refusal_is_metadata_full = 24,
+	wire_refusal_is_cross_directory = 25,
+	wire_refusal_is_too_many_links = 26,
+	wire_refusal_is_quota_exceeded = 27,
+	wire_refusal_is_denied = 28,
+	wire_refusal_is_shortens_retention = 29,
+	wire_refusal_is_retention_locked = 30,
+	wire_refusal_is_crosses_retention = 31,
+};
+int wire_refusal_errno(u32 refusal);
+
+#endif

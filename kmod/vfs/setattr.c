@@ -1,0 +1,55 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/* chmod, chown, utimensat, truncate. */
+#include <linux/fs.h>
+
+#include "vfs/vfs.h"
+
+static enum eggs_time new_time(const struct iattr *attr, unsigned int valid, unsigned int is_given)
+{
+	if (!(attr->ia_valid & valid))
+		return EGGS_TIME_KEPT;
+	return attr->ia_valid & is_given ? EGGS_TIME_AT : EGGS_TIME_NOW;
+}
+
+static struct eggs_attribute_change change_of(const struct inode *inode, const struct iattr *attr)
+{
+	struct user_namespace *ns = inode->i_sb->s_user_ns;
+
+	return (struct eggs_attribute_change){
+		.has_mode = attr->ia_valid & ATTR_MODE,
+		.mode = attr->ia_mode & 07777,
+		.has_uid = attr->ia_valid & ATTR_UID,
+		.uid = from_kuid(ns, attr->ia_uid),
+		.has_gid = attr->ia_valid & ATTR_GID,
+		.gid = from_kgid(ns, attr->ia_gid),
+		.set_mtime = new_time(attr, ATTR_MTIME, ATTR_MTIME_SET),
+		.mtime = timespec64_to_ns(&attr->ia_mtime),
+		.set_atime = new_time(attr, ATTR_ATIME, ATTR_ATIME_SET),
+		.atime = timespec64_to_ns(&attr->ia_atime),
+	};
+}
+
+int eggsfs_setattr(eggs_idmap *idmap, struct dentry *dentry, struct iattr *attr)
+{
+	struct inode *inode = d_inode(dentry);
+	struct eggs_attribute_change change;
+	struct wire_attributes attributes;
+	int err;
+
+	err = setattr_prepare(idmap, dentry, attr);
+	if (!err && (attr->ia_valid & ATTR_SIZE)) {
+		err = eggsfs_resize(dentry, attr->ia_valid & ATTR_FILE ? attr->ia_file : NULL,
+				    attr->ia_size);
+		if (!(attr->ia_valid & ATTR_MODE)) /* which clears the setuid bit */
+			return err;
+	}
+	change = change_of(inode, attr);
+	if (!err)
+		err = eggsfs_draft_setattr(idmap, inode, attr, &change);
+	if (err)
+		return min(err, 0);
+	err = eggsfs_send_attributes(eggsfs_of(inode->i_sb), inode->i_ino, &change, &attributes);
+	if (!err)
+		eggsfs_apply_own(inode, &attributes);
+	return err;
+}

@@ -1,0 +1,469 @@
+// SPDX-License-Identifier: GPL-2.0-only
+/*
+ * Stores the bytes of an extent in blocks: lays them out as the policies say, adds parity, writes
+ * all blocks at once, and certifies them with the proofs of their services.
+ *
+ * A block whose service fails, or takes much longer than the others, goes to another failure
+ * domain. Without one, the extent does without the block, and the servers make it again later; at
+ * least one more than are needed to read have to be there.
+ */
+#include <linux/highmem.h>
+#include <linux/slab.h>
+#include <linux/xarray.h>
+
+#include "codec/erasure.h"
+#include "write/write.h"
+
+/*
+ * For all blocks of an extent, besides a quarter of a second for each MiB that is sent. If nearly
+ * all are late, it is not for their services, but for the way to them.
+ */
+#define PATIENCE_MS 30000
+/* Once enough blocks are stored, the others get as much time again, and at least this. */
+#define LEAD_MS 2000
+#define TRIES_MAX 6
+#define OVERLOADED_MS 100
+
+/* One block of the extent on its way. */
+struct shipment {
+	struct eggs_placed placed;
+	struct eggs_payload *payload;
+	struct eggs_call *call;
+	unsigned int tries;
+	enum { TO_SEND, SENT, STORED, GIVEN_UP } state;
+};
+
+struct store {
+	struct eggs_cluster *cluster;
+	const struct eggs_transient *transient;
+	struct eggs_new_extent extent;
+	unsigned int blocks;
+	struct shipment shipments[EGGS_CELLS_MAX];
+	struct eggs_proofs proofs;
+	struct eggs_services exclude;
+	bool is_full; /* a disk or the cluster has no room */
+};
+
+/* The layout for so many bytes: as many stripes as fit, cells just large enough. */
+static void lay_out(struct eggs_new_extent *extent, const struct eggs_policies *policies)
+{
+	u64 per_cell;
+	u8 row = 0;
+
+	while (row + 1 < policies->row_count && extent->size > policies->rows[row].bytes_max)
+		row++;
+	extent->data = policies->rows[row].data;
+	extent->parity = policies->rows[row].parity;
+	extent->on_flash = extent->size <= policies->flash_bytes_max;
+	extent->stripes = clamp_t(u64, div_u64(extent->size, policies->stripe_bytes), 1,
+				  EGGS_STRIPES_MAX);
+	per_cell = DIV_ROUND_UP_ULL(extent->size, extent->stripes * extent->data);
+	extent->cell_bytes = round_up(per_cell, EGGS_PAGE_BYTES);
+}
+
+static u32 block_pages(const struct eggs_new_extent *extent)
+{
+	return extent->stripes * (extent->cell_bytes / EGGS_PAGE_BYTES);
+}
+
+/* The pages of a data block: those of the file, and zeros behind its end. */
+static struct eggs_payload *data_block(const struct eggs_new_extent *extent, struct xarray *pages,
+				       u64 first, u8 index)
+{
+	u32 cell_pages = extent->cell_bytes / EGGS_PAGE_BYTES;
+	struct eggs_payload *payload = eggs_payload_new(block_pages(extent));
+	u64 end = first + DIV_ROUND_UP_ULL(extent->size, EGGS_PAGE_BYTES);
+	u32 at;
+
+	if (!payload)
+		return NULL;
+	for (at = 0; at < payload->count; at++) {
+		u64 cell = (u64)(at / cell_pages) * extent->data + index;
+		u64 number = first + cell * cell_pages + at % cell_pages;
+		struct page *page = number < end ? xa_load(pages, number) : NULL;
+
+		if (!page)
+			page = ZERO_PAGE(0);
+		get_page(page);
+		payload->pages[at].bv_page = page;
+		payload->pages[at].bv_len = EGGS_PAGE_BYTES;
+	}
+	return payload;
+}
+
+static struct eggs_payload *parity_block(const struct store *store, u8 index)
+{
+	const struct eggs_new_extent *extent = &store->extent;
+	struct eggs_payload *payload = eggs_payload_new(block_pages(extent));
+	u8 factors[EGGS_DATA_BLOCKS_MAX], from[EGGS_DATA_BLOCKS_MAX];
+	u32 at;
+	u8 i;
+
+	if (!payload)
+		return NULL;
+	for (i = 0; i < extent->data; i++)
+		from[i] = i;
+	eggs_erasure_factors(index, from, extent->data, factors);
+	for (at = 0; at < payload->count; at++) {
+		struct page *page = alloc_page(GFP_KERNEL | __GFP_ZERO);
+		u8 *sum;
+
+		if (!page) {
+			eggs_payload_put(payload);
+			return NULL;
+		}
+		payload->pages[at].bv_page = page;
+		payload->pages[at].bv_len = EGGS_PAGE_BYTES;
+		sum = kmap_local_page(page);
+		for (i = 0; i < extent->data; i++) {
+			struct page *data = store->shipments[i].payload->pages[at].bv_page;
+			void *bytes = kmap_local_page(data);
+
+			eggs_erasure_add(sum, bytes, EGGS_PAGE_BYTES, factors[i]);
+			kunmap_local(bytes);
+		}
+		kunmap_local(sum);
+		cond_resched();
+	}
+	return payload;
+}
+
+static u64 sum_of(const struct eggs_payload *payload)
+{
+	struct eggs_sum sum;
+	u32 at;
+
+	eggs_sum_init(&sum, 0);
+	for (at = 0; at < payload->count; at++) {
+		void *bytes = kmap_local_page(payload->pages[at].bv_page);
+
+		eggs_sum_add(&sum, bytes, EGGS_PAGE_BYTES);
+		kunmap_local(bytes);
+	}
+	return eggs_sum_finish(&sum);
+}
+
+/* With one data block, all others are copies. */
+static int encode(struct store *store, struct xarray *pages, u64 first)
+{
+	struct eggs_new_extent *extent = &store->extent;
+	unsigned int i;
+
+	for (i = 0; i < store->blocks; i++) {
+		struct shipment *shipment = &store->shipments[i];
+
+		if (i > 0 && extent->data == 1) {
+			shipment->payload = store->shipments[0].payload;
+			kref_get(&shipment->payload->ref);
+			extent->sums[i] = extent->sums[0];
+			continue;
+		}
+		shipment->payload = i < extent->data ? data_block(extent, pages, first, i) :
+						       parity_block(store, i);
+		if (!shipment->payload)
+			return -ENOMEM;
+		extent->sums[i] = sum_of(shipment->payload);
+		cond_resched();
+	}
+	return 0;
+}
+
+/* Takes the place of a block over, if it is one for just this block. */
+static int take_place(struct store *store, const struct eggs_placed *placed)
+{
+	struct shipment *shipment = &store->shipments[placed->index];
+
+	if (placed->index >= store->blocks || shipment->state != TO_SEND ||
+	    placed->sum != store->extent.sums[placed->index] ||
+	    placed->size != (u64)shipment->payload->count * EGGS_PAGE_BYTES)
+		return -EPROTO;
+	shipment->placed = *placed;
+	return 0;
+}
+
+static int place_all(struct store *store, const struct eggs_services *exclude, bool *is_refused)
+{
+	struct eggs_change *change = eggs_change_new(0);
+	struct eggs_placed placed;
+	u32 count, i, next = 0;
+	int err;
+
+	*is_refused = false;
+	if (!change)
+		return -ENOMEM;
+	eggs_put_add_extent(&change->w, store->transient, &store->extent, exclude);
+	err = eggs_change_shard(store->cluster, store->transient->file, change);
+	*is_refused = err && change->refusal == wire_refusal_is_no_space;
+	if (!err)
+		err = eggs_get_placed_reply(&change->r, &count);
+	for (i = 0; i < store->blocks; i++)
+		store->shipments[i].state = TO_SEND;
+	for (i = 0; !err && i < count; i++) {
+		eggs_get_placed(&change->r, &placed);
+		if (change->r.bad || placed.index < next)
+			err = -EPROTO;
+		else
+			err = take_place(store, &placed);
+		/* There are fewer places than blocks if there are too few failure domains. */
+		for (; !err && next < placed.index; next++)
+			store->shipments[next].state = GIVEN_UP;
+		next++;
+	}
+	for (; !err && next < store->blocks; next++)
+		store->shipments[next].state = GIVEN_UP;
+	eggs_change_end(change);
+	return err;
+}
+
+/* Asks for another place. -ENOSPC if there is none. */
+static int move_block(struct store *store, u8 index)
+{
+	struct eggs_change *change = eggs_change_new(0);
+	struct eggs_placed placed;
+	u32 count;
+	int err;
+
+	if (!change)
+		return -ENOMEM;
+	eggs_put_replace_block(&change->w, store->transient, store->extent.offset, index,
+			       &store->exclude);
+	err = eggs_change_shard(store->cluster, store->transient->file, change);
+	if (!err)
+		err = eggs_get_placed_reply(&change->r, &count);
+	if (!err && count == 0)
+		err = -ENOSPC;
+	if (!err) {
+		eggs_get_placed(&change->r, &placed);
+		err = change->r.bad || placed.index != index ? -EPROTO :
+							       take_place(store, &placed);
+	}
+	eggs_change_end(change);
+	return err;
+}
+
+static void exclude(struct store *store, u64 service)
+{
+	struct eggs_services *list = &store->exclude;
+	u32 i;
+
+	for (i = 0; i < list->count; i++)
+		if (list->services[i] == service)
+			return;
+	if (list->count < EGGS_EXCLUDE_MAX)
+		list->services[list->count++] = service;
+}
+
+static unsigned int patience_ms(const struct store *store)
+{
+	return PATIENCE_MS + block_pages(&store->extent) * store->blocks / 256 * 250;
+}
+
+static void send(struct store *store, const struct eggs_map *map, struct shipment *shipment)
+{
+	struct eggs_question question;
+	const struct eggs_map_node *node;
+	struct eggs_message message;
+	struct eggs_call *call;
+	bool is_good;
+
+	shipment->state = SENT;
+	shipment->call = NULL;
+	node = eggs_find_service(store->cluster, map, shipment->placed.service, &is_good);
+	if (!node)
+		return;
+	eggs_question_init(&question);
+	eggs_put_write(&question.w, &shipment->placed);
+	message = eggs_message_of(EGGS_KIND_BLOCK, &question);
+	message.process = node->node;
+	message.payload = shipment->payload;
+	call = eggs_call_start(&store->cluster->transport, &node->address, &message,
+			       patience_ms(store));
+	if (!IS_ERR(call))
+		shipment->call = call;
+}
+
+static int read_proof(struct store *store, u8 index)
+{
+	const struct eggs_call *call = store->shipments[index].call;
+	struct eggs_reader r;
+
+	eggs_reader_init(&r, call->answer, call->answer_len);
+	return eggs_get_written(&r, store->proofs.tags[index]);
+}
+
+/* Looks for the answer about a block, and waits a moment for it: -EAGAIN if there is none yet. */
+static int await(struct store *store, u8 index, unsigned int wait_ms)
+{
+	struct shipment *shipment = &store->shipments[index];
+	int err;
+
+	if (!shipment->call)
+		return -EIO;
+	err = eggs_call_wait(shipment->call, wait_ms);
+	if (err == -ETIMEDOUT && !completion_done(&shipment->call->done))
+		return -EAGAIN;
+	if (!err)
+		err = read_proof(store, index);
+	eggs_call_end(shipment->call);
+	shipment->call = NULL;
+	if (!err) {
+		shipment->state = STORED;
+		store->proofs.has[index] = true;
+	}
+	return err;
+}
+
+static unsigned int needed(const struct store *store)
+{
+	return store->extent.data + (store->extent.parity > 0);
+}
+
+static unsigned int stored(const struct store *store)
+{
+	unsigned int i, count = 0;
+
+	for (i = 0; i < store->blocks; i++)
+		count += store->shipments[i].state == STORED;
+	return count;
+}
+
+/* A block was not stored where it was sent. */
+static int retry(struct store *store, u8 index, int why)
+{
+	struct shipment *shipment = &store->shipments[index];
+	int err;
+
+	shipment->state = TO_SEND;
+	shipment->tries++;
+	if (why == -EBUSY && shipment->tries < 4 * TRIES_MAX) {
+		schedule_timeout_killable(msecs_to_jiffies(OVERLOADED_MS));
+		return 0; /* to the same disk again: only its queue was full */
+	}
+	store->is_full |= why == -ENOSPC;
+	eggs_suspect_service(store->cluster, shipment->placed.service);
+	exclude(store, shipment->placed.service);
+	err = shipment->tries < TRIES_MAX ? move_block(store, index) : -EIO;
+	store->is_full |= err == -ENOSPC;
+	if (err && err != -EINTR) {
+		shipment->state = GIVEN_UP;
+		err = 0;
+	}
+	return err;
+}
+
+/* Waits for all blocks, but not for a few that take much longer than the others. */
+static int await_all(struct store *store, int *results)
+{
+	unsigned long began = jiffies;
+	unsigned long end = began + msecs_to_jiffies(patience_ms(store));
+	bool is_ahead = false;
+	unsigned int i, pending;
+
+	do {
+		pending = 0;
+		for (i = 0; i < store->blocks; i++) {
+			if (store->shipments[i].state != SENT || results[i] != -EAGAIN)
+				continue;
+			results[i] = await(store, i, pending ? 0 : 10);
+			if (results[i] == -EINTR)
+				return -EINTR;
+			pending += results[i] == -EAGAIN;
+		}
+		if (!is_ahead && stored(store) >= needed(store)) {
+			is_ahead = true;
+			end = min(end, jiffies + max(jiffies - began, msecs_to_jiffies(LEAD_MS)));
+		}
+	} while (pending && time_before(jiffies, end));
+	return 0;
+}
+
+/* Sends what is to be sent. Returns whether something has to be sent again. */
+static int send_all(struct store *store, bool *again)
+{
+	struct eggs_map *map = eggs_map_get(store->cluster);
+	int results[EGGS_CELLS_MAX], err;
+	unsigned int i;
+
+	*again = false;
+	for (i = 0; i < store->blocks; i++) {
+		results[i] = -EAGAIN;
+		if (store->shipments[i].state == TO_SEND)
+			send(store, map, &store->shipments[i]);
+	}
+	eggs_map_put(map);
+	err = await_all(store, results);
+	for (i = 0; i < store->blocks && !err; i++) {
+		struct shipment *shipment = &store->shipments[i];
+
+		if (shipment->state != SENT)
+			continue;
+		if (shipment->call)
+			eggs_call_end(shipment->call);
+		shipment->call = NULL;
+		err = retry(store, i, results[i]);
+		*again |= shipment->state == TO_SEND;
+	}
+	return err;
+}
+
+static int certify(struct store *store)
+{
+	struct eggs_change *change = eggs_change_new(EGGS_CELLS_MAX * (EGGS_TAG_BYTES + 1));
+
+	if (!change)
+		return -ENOMEM;
+	store->proofs.count = store->blocks;
+	eggs_put_certify(&change->w, store->transient, store->extent.offset, &store->proofs);
+	return eggs_change_done(store->cluster, store->transient->file, change);
+}
+
+static int run(struct store *store)
+{
+	struct eggs_services nothing = {};
+	bool again = true, is_refused;
+	int err;
+
+	eggs_suspects(store->cluster, &store->exclude);
+	err = place_all(store, &store->exclude, &is_refused);
+	if (is_refused && store->exclude.count)
+		err = place_all(store, &nothing, &is_refused);
+	while (!err && again)
+		err = send_all(store, &again);
+	if (err)
+		return err;
+	if (stored(store) < needed(store))
+		return store->is_full ? -ENOSPC : -EIO;
+	if (stored(store) < store->blocks)
+		pr_warn_ratelimited("eggsfs: an extent of %llx is stored in %u of %u blocks\n",
+				    store->transient->file, stored(store), store->blocks);
+	return certify(store);
+}
+
+int eggsfs_store(struct eggs_cluster *cluster, const struct eggs_transient *transient,
+		 const struct eggs_policies *policies, u64 offset, struct xarray *pages, u64 first,
+		 u64 size)
+{
+	struct store *store = kzalloc(sizeof(*store), GFP_KERNEL);
+	unsigned int i;
+	int err;
+
+	if (!store)
+		return -ENOMEM;
+	store->cluster = cluster;
+	store->transient = transient;
+	store->extent.offset = offset;
+	store->extent.size = size;
+	lay_out(&store->extent, policies);
+	store->blocks = store->extent.data + store->extent.parity;
+	err = encode(store, pages, first);
+	if (!err)
+		err = run(store);
+	for (i = 0; i < store->blocks; i++) {
+		if (store->shipments[i].call)
+			eggs_call_end(store->shipments[i].call);
+		if (store->shipments[i].payload)
+			eggs_payload_put(store->shipments[i].payload);
+	}
+	kfree(store);
+	return err;
+}
