@@ -8,7 +8,7 @@ use eggs_client::{Client, ClientConfig, ReadCache, credentials};
 use eggs_cluster::ClusterClient;
 use eggs_rpc::{ClientLimits, Credentials, PeerRole};
 
-use crate::args::Args;
+use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::known_registry::KnownRegistry;
 
@@ -16,7 +16,7 @@ use crate::known_registry::KnownRegistry;
 const PROBE: Duration = Duration::from_secs(2);
 
 /// The addresses of the registry, and the credentials.
-fn entrance(args: &Args) -> Result<(Vec<SocketAddr>, Credentials), VerbFailure> {
+fn entrance(args: &GlobalOptions) -> Result<(Vec<SocketAddr>, Credentials), VerbFailure> {
     let mut registry = addresses(&args.registry)?;
     let credentials = credentials(args, &registry)?;
     let known = KnownRegistry::of(registry[0]);
@@ -29,14 +29,14 @@ fn entrance(args: &Args) -> Result<(Vec<SocketAddr>, Credentials), VerbFailure> 
 }
 
 /// Prepares requests to single processes, which need no leader of the registry.
-pub(crate) fn connect_without_leader(args: &Args) -> Result<ClusterClient, VerbFailure> {
+pub(crate) fn connect_without_leader(args: &GlobalOptions) -> Result<ClusterClient, VerbFailure> {
     let (registry, credentials) = entrance(args)?;
     let rpc = eggs_rpc::Client::new(credentials, "eggscli", ClientLimits::default());
     Ok(ClusterClient::new(rpc, registry))
 }
 
 /// Connects with the options of the command line.
-pub(crate) async fn connect(args: &Args) -> Result<Client, VerbFailure> {
+pub(crate) async fn connect(args: &GlobalOptions) -> Result<Client, VerbFailure> {
     let (registry, credentials) = entrance(args)?;
     let known = KnownRegistry::of(registry[0]);
     let mut config = ClientConfig::new(registry, credentials, "eggscli");
@@ -52,7 +52,7 @@ pub(crate) async fn connect(args: &Args) -> Result<Client, VerbFailure> {
     Ok(client)
 }
 
-fn cache(args: &Args) -> Result<Option<ReadCache>, VerbFailure> {
+fn cache(args: &GlobalOptions) -> Result<Option<ReadCache>, VerbFailure> {
     let Some(dir) = &args.cache else {
         return Ok(None);
     };
@@ -65,8 +65,8 @@ fn cache(args: &Args) -> Result<Option<ReadCache>, VerbFailure> {
 }
 
 /// The name of the cluster, if its secret is given.
-pub(crate) fn cluster(args: &Args) -> Option<u64> {
-    let path = args.cluster_secret_file()?;
+pub(crate) fn cluster(args: &GlobalOptions) -> Option<u64> {
+    let path = args.cluster_secret_file.as_deref()?;
     let credentials = Credentials::from_file(path, PeerRole::Server).ok()?; // it was read before
     Some(credentials.current().trust().cluster)
 }
@@ -93,8 +93,8 @@ pub(crate) fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
     Ok(all)
 }
 
-fn credentials(args: &Args, registry: &[SocketAddr]) -> Result<Credentials, VerbFailure> {
-    if let Some(path) = args.cluster_secret_file() {
+fn credentials(args: &GlobalOptions, registry: &[SocketAddr]) -> Result<Credentials, VerbFailure> {
+    if let Some(path) = args.cluster_secret_file.as_deref() {
         return Credentials::from_file(path, PeerRole::Server)
             .map_err(|error| VerbFailure::new(ExitStatus::Failed, error.to_string()));
     }
@@ -102,7 +102,10 @@ fn credentials(args: &Args, registry: &[SocketAddr]) -> Result<Credentials, Verb
         .map_err(|error| VerbFailure::new(ExitStatus::Failed, error.to_string()))
 }
 
-fn client_secret_file(args: &Args, registry: &[SocketAddr]) -> Result<PathBuf, VerbFailure> {
+fn client_secret_file(
+    args: &GlobalOptions,
+    registry: &[SocketAddr],
+) -> Result<PathBuf, VerbFailure> {
     match &args.secret_file {
         Some(path) => Ok(path.clone()),
         None => default_secret(args, registry),
@@ -110,7 +113,7 @@ fn client_secret_file(args: &Args, registry: &[SocketAddr]) -> Result<PathBuf, V
 }
 
 /// The secret that `eggsrun` published. Without one, the error says whether a cluster runs at all.
-fn default_secret(args: &Args, registry: &[SocketAddr]) -> Result<PathBuf, VerbFailure> {
+fn default_secret(args: &GlobalOptions, registry: &[SocketAddr]) -> Result<PathBuf, VerbFailure> {
     let paths: Vec<PathBuf> = registry
         .iter()
         .filter_map(|address| credentials::default_secret_path(*address))

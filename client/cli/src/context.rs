@@ -2,16 +2,56 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError, FollowLast, Resolved};
-use eggs_proto::{Name, NewAttributes};
+use eggs_proto::{ClusterMap, Name, NewAttributes};
 use rustix::fs::{FileType, Mode};
 
-use crate::args::{Args, CliVerb};
+use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::OutputFormat;
 
+/// Longest wait for data that is being written to the disk cache.
+const CACHE_SETTLES: Duration = Duration::from_secs(1);
+
+/// One run of the program. It connects on demand, because some verbs work without a cluster.
+pub(crate) struct CommandSession {
+    pub(crate) options: GlobalOptions,
+    client: OnceLock<Client>,
+}
+
+impl CommandSession {
+    pub(crate) const fn new(options: GlobalOptions) -> Self {
+        let client = OnceLock::new();
+        Self { options, client }
+    }
+
+    /// Connects to the cluster. May be called again after a failure.
+    pub(crate) async fn connect(&self) -> Result<VerbContext, VerbFailure> {
+        let client = crate::access::connect(&self.options).await?;
+        self.client.get_or_init(|| client.clone());
+        Ok(VerbContext {
+            client,
+            format: self.options.format(),
+            patience: Duration::ZERO,
+            part_bytes: crate::upload_parts::PART_BYTES,
+            cluster: crate::access::cluster(&self.options),
+        })
+    }
+
+    /// Flushes the disk cache. Returns the cluster map, which is empty if the verb never connected.
+    pub(crate) async fn close(&self) -> Arc<ClusterMap> {
+        if let Some(cache) = self.client.get().and_then(Client::cache) {
+            cache.settle(CACHE_SETTLES).await;
+        }
+        self.client.get().map(Client::map).unwrap_or_default()
+    }
+}
+
+/// The connection that a verb works with.
+#[derive(Clone)]
 pub(crate) struct VerbContext {
     pub(crate) client: Client,
     pub(crate) format: OutputFormat,
@@ -23,38 +63,15 @@ pub(crate) struct VerbContext {
     pub(crate) cluster: Option<u64>,
 }
 
-impl Args {
-    /// Longest wait of `meta` for one group.
-    pub(crate) const fn patience(&self) -> Duration {
-        if let CliVerb::Meta { patience, .. } = &self.verb {
-            return Duration::from_secs(*patience);
-        }
-        Duration::ZERO
-    }
-}
-
 impl VerbContext {
-    /// The context of a command line.
-    pub(crate) fn of(args: &Args, client: Client, format: OutputFormat) -> Self {
-        let part_bytes = match args.verb {
-            CliVerb::Put {
-                part_size: Some(bytes),
-                ..
-            } => bytes,
-            _ => crate::upload_parts::PART_BYTES,
-        };
-        Self {
-            client,
-            format,
-            patience: args.patience(),
-            part_bytes,
-            cluster: crate::access::cluster(args),
-        }
-    }
-
     /// The cluster's name: 16 hexadecimal digits.
     pub(crate) fn cluster_name(&self) -> Result<String, VerbFailure> {
-        let id = self.cluster.ok_or_else(crate::meta::needs_secret)?;
+        let id = self.cluster.ok_or_else(|| {
+            VerbFailure::new(
+                ExitStatus::Failed,
+                "this needs the cluster secret; give it with --cluster-secret-file",
+            )
+        })?;
         Ok(format!("{id:016x}"))
     }
 

@@ -1,35 +1,96 @@
-//! `eggscli`: the command line for people.
+//! `eggscli`: the command line of EggsFS.
 //!
-//! [`args`] defines the command line. `verbs` has one file per verb, `meta` the verbs for metadata
-//! replicas, and `format` reads and prints values. Verbs use only [`eggs_client`].
-//!
-//! Exit codes: 0 fine, 1 failed, 2 usage, 3 partly done, 4 the cluster is degraded (`status` only),
-//! 5 the cluster cannot be reached.
+//! `files` and `operate` have one file per verb. A verb owns its arguments, calls the libraries,
+//! and returns a report, which `output` prints as text or as JSON. `args` has the global options.
 
 mod access;
-pub mod args;
+mod args;
 mod context;
 mod failure;
+mod files;
 mod format;
-mod host_cluster;
 mod kernel;
 mod known_registry;
 mod meta;
+mod operate;
 mod output;
 mod partial_file;
 mod progress;
 mod request_trace;
+#[cfg(test)]
+mod tests;
 mod tree_copy;
 mod upload_parts;
 mod verbs;
 
 use std::process::ExitCode;
+use std::time::Instant;
 
+use clap::parser::ValueSource;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+
+use args::{CLUSTER_FILE, GlobalOptions, SecretUse};
+use context::CommandSession;
 pub use failure::{ExitStatus, VerbFailure};
+use files::FileVerb;
+use kernel::KernelVerb;
+use operate::OperatorVerb;
+use request_trace::CommandTrace;
+
+/// Works with the files of an EggsFS cluster, and operates the cluster.
+///
+/// Paths begin at the root of the file system; the leading `/` is optional.
+///
+/// Exit codes: 0 success, 1 failure, 2 usage error, 3 partial success, 4 the cluster is degraded
+/// (`status`, `fsck`), 5 the cluster is unreachable.
+#[derive(Debug, Parser)]
+#[command(name = "eggscli", version, max_term_width = 100)]
+pub struct CommandLine {
+    #[command(flatten)]
+    options: GlobalOptions,
+    #[command(subcommand)]
+    verb: CliVerb,
+}
+
+#[derive(Debug, Subcommand)]
+enum CliVerb {
+    #[command(flatten)]
+    Files(FileVerb),
+    #[command(flatten)]
+    Operate(OperatorVerb),
+    /// Authenticate and open connections for the kernel client. `mount.eggsfs` runs this.
+    #[command(subcommand)]
+    Kernel(KernelVerb),
+}
+
+impl CliVerb {
+    const fn secret_use(&self) -> SecretUse {
+        match self {
+            Self::Files(verb) => verb.secret_use(),
+            Self::Operate(verb) => verb.secret_use(),
+            Self::Kernel(_) => SecretUse::Unused,
+        }
+    }
+}
+
+impl CommandLine {
+    /// Reads the command line, the environment and the host's `cluster.conf`. Exits after wrong
+    /// usage.
+    pub fn of_this_process() -> Self {
+        let matches = Self::command().get_matches();
+        let mut args = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+        if matches.value_source("registry") == Some(ValueSource::DefaultValue)
+            && let Ok(text) = std::fs::read_to_string(CLUSTER_FILE)
+        {
+            args.options.use_host_cluster(&text);
+        }
+        args
+    }
+}
 
 /// Runs one command line.
-pub async fn run(args: args::Args) -> ExitCode {
-    let code = match Box::pin(verbs::run(args)).await {
+pub async fn run(args: CommandLine) -> ExitCode {
+    let code = match Box::pin(run_verb(args)).await {
         Ok(exit) => exit,
         Err(VerbFailure::BrokenPipe) => ExitStatus::Fine, // the reader has seen enough
         Err(VerbFailure::Said { exit, sentence }) => {
@@ -38,4 +99,31 @@ pub async fn run(args: args::Args) -> ExitCode {
         }
     };
     ExitCode::from(code as u8)
+}
+
+async fn run_verb(command: CommandLine) -> Result<ExitStatus, VerbFailure> {
+    let CommandLine { mut options, verb } = command;
+    options.select_secret(verb.secret_use())?;
+    let session = CommandSession::new(options);
+    match verb {
+        CliVerb::Files(verb) => {
+            let work = async { verb.run(&session.connect().await?).await };
+            run_traced(&session, Box::pin(work)).await
+        }
+        CliVerb::Operate(verb) => run_traced(&session, Box::pin(verb.run(&session))).await,
+        // Not traced: it runs as long as its mount.
+        CliVerb::Kernel(verb) => {
+            kernel::run(&session.options, session.options.format(), &verb).await
+        }
+    }
+}
+
+/// Runs a verb, closes the session, and prints the trace if `--trace` asks for it.
+async fn run_traced<T>(session: &CommandSession, work: impl Future<Output = T>) -> T {
+    let (trace, request) = CommandTrace::begin(session.options.trace);
+    let began = Instant::now();
+    let done = request.scope(work).await;
+    let map = session.close().await;
+    trace.print(&map, began.elapsed(), session.options.format());
+    done
 }

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 const _: () = assert!(!eggs_client::BUGS);
 
 fn main() -> ExitCode {
-    let args = eggs_cli::args::Args::of_this_process();
+    let args = eggs_cli::CommandLine::of_this_process();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();

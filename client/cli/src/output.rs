@@ -1,9 +1,11 @@
 //! Writes to standard output. A closed pipe is no error.
 
+use std::fmt::Display;
 use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
 
 use indicatif::ProgressBar;
 use rustix::fs::FileType;
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::failure::{ExitStatus, VerbFailure};
@@ -14,6 +16,70 @@ use crate::progress;
 pub(crate) enum OutputFormat {
     Text,
     Json,
+}
+
+/// The exit status of a verb, or why it failed.
+pub(crate) type VerbResult = Result<ExitStatus, VerbFailure>;
+
+impl OutputFormat {
+    /// Prints the report of a successful verb. Its text may be empty, and the last line feed is
+    /// optional.
+    pub(crate) fn print(self, report: &(impl Serialize + Display)) -> VerbResult {
+        self.print_with_status(report, ExitStatus::Fine)
+    }
+
+    /// Prints a report, and returns `status`.
+    pub(crate) fn print_with_status(
+        self,
+        report: &(impl Serialize + Display),
+        status: ExitStatus,
+    ) -> VerbResult {
+        let text = match self {
+            Self::Text => report.to_string(),
+            Self::Json => serde_json::to_string_pretty(report).expect("reports have string keys"),
+        };
+        let mut output = VerbOutput::new();
+        if !text.is_empty() {
+            output.line(text.strip_suffix('\n').unwrap_or(&text))?;
+        }
+        output.finish()?;
+        Ok(status)
+    }
+}
+
+/// Prints a listing while it is produced: a line for each item, or one JSON array.
+pub(crate) struct ListingPrinter {
+    format: OutputFormat,
+    output: VerbOutput,
+    is_empty: bool,
+}
+
+impl ListingPrinter {
+    pub(crate) const fn new(format: OutputFormat, output: VerbOutput) -> Self {
+        Self {
+            format,
+            output,
+            is_empty: true,
+        }
+    }
+
+    pub(crate) fn print(&mut self, item: &(impl Serialize + Display)) -> Result<(), VerbFailure> {
+        let is_first = std::mem::take(&mut self.is_empty);
+        if self.format == OutputFormat::Text {
+            return self.output.line(item.to_string());
+        }
+        self.output.bytes(if is_first { b"[\n" } else { b",\n" })?;
+        let json = serde_json::to_vec(item).expect("reports have string keys");
+        self.output.bytes(&json)
+    }
+
+    pub(crate) fn finish(mut self) -> VerbResult {
+        if self.format == OutputFormat::Json {
+            self.output.line(if self.is_empty { "[]" } else { "\n]" })?;
+        }
+        self.output.finish()?;
+        Ok(ExitStatus::Fine)
+    }
 }
 
 pub(crate) struct VerbOutput {

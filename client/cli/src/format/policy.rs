@@ -6,7 +6,7 @@ use eggs_proto::{
 
 use super::size::{parse_size, show_size};
 use super::time::{parse_span, show_span};
-use crate::args::{PolicyValue, RetentionTime};
+use crate::files::args::{PolicyValue, RetentionTime};
 
 /// A kind of policy on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]

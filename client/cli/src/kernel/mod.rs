@@ -7,7 +7,7 @@ mod tls;
 
 use clap::Subcommand;
 
-use crate::args::Args;
+use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::OutputFormat;
 
@@ -25,7 +25,7 @@ pub enum KernelVerb {
 }
 
 pub(crate) async fn run(
-    args: &Args,
+    args: &GlobalOptions,
     format: OutputFormat,
     verb: &KernelVerb,
 ) -> Result<ExitStatus, VerbFailure> {

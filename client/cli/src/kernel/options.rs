@@ -4,12 +4,12 @@ use eggs_proto::AccessRight;
 use serde_json::json;
 
 use crate::access::connect;
-use crate::args::Args;
+use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput};
 
 pub(super) async fn run(
-    args: &Args,
+    args: &GlobalOptions,
     format: OutputFormat,
     root: Option<&str>,
 ) -> Result<ExitStatus, VerbFailure> {

@@ -18,7 +18,7 @@ use tokio::sync::OnceCell;
 use super::order::{ConnectionOrder, ORDER_BYTES};
 use super::tls::install_keys;
 use crate::access::connect;
-use crate::args::Args;
+use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
 
 /// Most concurrent handshakes. Those with dead servers outlast the calls that ordered them.
@@ -29,7 +29,7 @@ const ORDER_TIME_MAX: Duration = Duration::from_secs(10);
 const LOG_PAUSE: Duration = Duration::from_secs(10);
 
 struct MountHelper<'a> {
-    args: &'a Args,
+    args: &'a GlobalOptions,
     client: OnceCell<Client>,
     logged: Mutex<Option<Instant>>,
 }
@@ -37,7 +37,7 @@ struct MountHelper<'a> {
 /// An errno for the module, and a sentence for the log.
 struct OrderFailure(Errno, String);
 
-pub(super) async fn run(args: &Args) -> Result<ExitStatus, VerbFailure> {
+pub(super) async fn run(args: &GlobalOptions) -> Result<ExitStatus, VerbFailure> {
     let helper = MountHelper {
         args,
         // The mount waits for the first read. After a failure, each order tries again.

@@ -8,8 +8,8 @@ use eggs_proto::settings::{AuditScope, SettingChange};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::args::AuditVerb;
 use super::identity::settings;
-use crate::args::AuditVerb;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput};
@@ -20,7 +20,7 @@ const CHANGES_MAX: usize = 2_000_000;
 pub(crate) async fn run(context: &VerbContext, verb: AuditVerb) -> Result<ExitStatus, VerbFailure> {
     let change = match verb {
         AuditVerb::Show => return show_changes(context).await,
-        AuditVerb::List { .. } => None,
+        AuditVerb::List => None,
         AuditVerb::Watch { path, reads, .. } => Some(SettingChange::Watch(
             context.directory(&path, "watch").await?.inode,
             if reads {
@@ -85,7 +85,7 @@ async fn watched(
 }
 
 /// The present paths of directories. A removed one is `inode:NUMBER`.
-pub(super) async fn paths(
+pub(crate) async fn paths(
     context: &VerbContext,
     dirs: BTreeSet<InodeId>,
 ) -> Result<BTreeMap<InodeId, String>, VerbFailure> {

@@ -18,7 +18,6 @@ use eggs_rpc::clock;
 use serde_json::json;
 
 use super::secret::{show_expiry, write_files};
-use crate::args::OperatorSecret;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::table::{ColumnAlign, lines};
 use crate::output::{OutputFormat, print_report};
@@ -34,7 +33,7 @@ const NAMED_MAX: usize = 10;
 #[derive(Debug, Subcommand)]
 pub enum AuthorityVerb {
     /// List the newest certificate of each holder that has connected.
-    List(OperatorSecret),
+    List,
     /// Write a token with which a new host gets its credentials, once and within a day.
     Invite {
         /// A file that does not exist; for `eggscli secret join` on the new host.
@@ -42,8 +41,6 @@ pub enum AuthorityVerb {
         /// Processes such as blocks7, or client secrets such as client-host7.
         #[arg(required = true, num_args = 1..=TOKEN_NAMES_MAX)]
         names: Vec<CertificateHolder>,
-        #[command(flatten)]
-        secret: OperatorSecret,
     },
     /// Revoke all credentials and tokens that were issued for these names so far.
     Revoke {
@@ -51,11 +48,9 @@ pub enum AuthorityVerb {
         /// identity that a restored registry does not know.
         #[arg(required = true, value_parser = parse_revocable)]
         names: Vec<String>,
-        #[command(flatten)]
-        secret: OperatorSecret,
     },
     /// Make a new authority. Running processes and clients get its certificates by themselves.
-    Replace(OperatorSecret),
+    Replace,
     /// End the trust in the previous authority, once all holders have left it.
     Finish {
         /// Seconds to wait for the holders.
@@ -65,8 +60,6 @@ pub enum AuthorityVerb {
         /// credentials afterwards.
         #[arg(long)]
         force: bool,
-        #[command(flatten)]
-        secret: OperatorSecret,
     },
 }
 
@@ -74,17 +67,6 @@ fn parse_revocable(name: &str) -> Result<String, BadHolderName> {
     CertificateHolder::is_revocable(name)
         .then(|| name.to_owned())
         .ok_or(BadHolderName)
-}
-
-impl AuthorityVerb {
-    pub(crate) fn cluster_secret_file(&self) -> &Path {
-        let (Self::List(secret)
-        | Self::Replace(secret)
-        | Self::Invite { secret, .. }
-        | Self::Revoke { secret, .. }
-        | Self::Finish { secret, .. }) = self;
-        &secret.cluster_secret_file
-    }
 }
 
 /// Whether servers accept a certificate.
@@ -118,10 +100,10 @@ pub(crate) async fn run(
 ) -> Result<ExitStatus, VerbFailure> {
     client.cluster().check_in().await.map_err(not_answered)?;
     match verb {
-        AuthorityVerb::List(_) => print_certificates(client, format).await,
+        AuthorityVerb::List => print_certificates(client, format).await,
         AuthorityVerb::Invite { file, names, .. } => invite_host(client, format, file, names).await,
         AuthorityVerb::Revoke { names, .. } => revoke_names(client, format, names).await,
-        AuthorityVerb::Replace(_) => replace_authority(client, format).await,
+        AuthorityVerb::Replace => replace_authority(client, format).await,
         AuthorityVerb::Finish { wait, force, .. } => {
             let awaited = if *force {
                 AwaitedHolders::RunningServers

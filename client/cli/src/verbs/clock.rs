@@ -13,7 +13,7 @@ use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, NodeId, Refusal, ShardId, Time
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde_json::{Value, json};
 
-use crate::args::ClockVerb;
+use super::args::ClockVerb;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::time::show_log_ms;

@@ -11,8 +11,8 @@ use eggs_proto::settings::SettingChange;
 use eggs_proto::{Scheme, StorageClass};
 use serde_json::{Value, json};
 
+use super::args::ConvertArguments;
 use super::identity::settings;
-use crate::args::ConvertArguments;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::size::show_size;

@@ -9,7 +9,7 @@ use eggs_proto::sign_in::{
 use eggs_proto::{InvalidArgument, Refusal};
 use serde_json::json;
 
-use crate::args::{MetricsTokenVerb, SignInArguments};
+use super::args::{MetricsTokenVerb, SignInArguments};
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::table::{ColumnAlign, lines};
@@ -50,7 +50,7 @@ pub(crate) async fn manage_tokens(
 ) -> Result<ExitStatus, VerbFailure> {
     match verb {
         MetricsTokenVerb::Issue { name, .. } => issue_token(context, &name).await?,
-        MetricsTokenVerb::List { .. } => list_tokens(context).await?,
+        MetricsTokenVerb::List => list_tokens(context).await?,
         MetricsTokenVerb::Revoke { name, .. } => {
             let revoked = ask::<()>(context, DashboardRequest::RevokeMetricsToken(name.clone()));
             revoked

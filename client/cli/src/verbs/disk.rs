@@ -6,8 +6,8 @@ use eggs_proto::registry::{DiskCondition, Latency, RegistryRequest};
 use eggs_proto::{BlockServiceId, BlockServiceInfo, ClusterMap, ServiceState};
 use serde_json::{Value, json};
 
+use super::args::DiskVerb;
 use super::{drain, status};
-use crate::args::DiskVerb;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::disk::{show_p95, show_reason, show_state};

@@ -12,7 +12,7 @@ use eggs_proto::{
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 
-use crate::args::GcVerb;
+use super::args::GcVerb;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::size::show_size;

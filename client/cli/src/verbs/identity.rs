@@ -18,8 +18,8 @@ use eggs_proto::{
 use eggs_rpc::ExistingFile;
 use serde_json::json;
 
+use super::args::{IdentityVerb, LimitArguments};
 use super::authority::{CertificateState, fetch_certificates};
-use crate::args::{IdentityVerb, LimitArguments};
 use crate::context::show;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::size::show_size;
@@ -83,7 +83,7 @@ pub(crate) async fn run(
                 .check()
                 .map_err(|bad| VerbFailure::usage(bad.to_string()))?;
             if !uids.is_empty() {
-                super::policy::check_level(client, &Feature::IDENTITY_GROUPS)?;
+                crate::files::policy::check_level(client, &Feature::IDENTITY_GROUPS)?;
             }
             refuse_useless_roots(client, &identity).await?;
             issue(client, identity, names, file, ExistingFile::Refuse).await?;
@@ -123,7 +123,7 @@ pub(crate) async fn run(
             }
         }
         IdentityVerb::Limit(arguments) => limit(client, format, arguments).await,
-        IdentityVerb::List { .. } => {
+        IdentityVerb::List => {
             let all = all(client).await?;
             print(client, format, all).await
         }
@@ -152,7 +152,7 @@ async fn limit(
     print(client, format, vec![known]).await
 }
 
-pub(super) async fn settings(client: &Client) -> Result<ClusterSettings, VerbFailure> {
+pub(crate) async fn settings(client: &Client) -> Result<ClusterSettings, VerbFailure> {
     let settings = client.registry(RegistryRequest::Settings).await;
     settings.map_err(|error| VerbFailure::remote("read", "the settings", &error))
 }

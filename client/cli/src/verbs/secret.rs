@@ -14,7 +14,7 @@ use eggs_rpc::{CertifiedKey, ClientLimits, ExistingFile};
 use serde_json::json;
 
 use crate::access::addresses;
-use crate::args::Args;
+use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::time;
 use crate::output::{OutputFormat, print_report};
@@ -68,7 +68,7 @@ fn parse_name(text: &str) -> Result<CertificateHolder, BadHolderName> {
 }
 
 pub(crate) async fn run(
-    args: &Args,
+    args: &GlobalOptions,
     format: OutputFormat,
     verb: &SecretVerb,
 ) -> Result<ExitStatus, VerbFailure> {
@@ -100,7 +100,7 @@ pub(crate) async fn run(
 }
 
 async fn join_cluster(
-    args: &Args,
+    args: &GlobalOptions,
     file: &Path,
     dir: &Path,
 ) -> Result<Vec<(PathBuf, CertifiedKey)>, VerbFailure> {

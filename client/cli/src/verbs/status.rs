@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::damaged::DamageSummary;
 use crate::access::connect_without_leader;
-use crate::args::Args;
+use crate::args::GlobalOptions;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::disk::show_state;
@@ -89,7 +89,7 @@ async fn unreachable_shard(client: &Client) -> Option<HealthFinding> {
 
 /// Prints what a process of the registry knows, if that explains why the connection has failed.
 pub(crate) async fn run_without_leader(
-    args: &Args,
+    args: &GlobalOptions,
     format: OutputFormat,
     failure: VerbFailure,
 ) -> Result<ExitStatus, VerbFailure> {

@@ -6,7 +6,7 @@ use eggs_proto::upgrade::{ProcessVersion, UpgradeStatus, UpgradeStep};
 use eggs_proto::{FeatureLevel, LEVELS, NodeId, Refusal};
 use serde_json::{Value, json};
 
-use crate::args::UpgradeVerb;
+use super::args::UpgradeVerb;
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::table::{ColumnAlign, lines};

@@ -19,9 +19,8 @@ use serde_json::json;
 
 use super::backup::{hold_collection, relink};
 use super::needs_secret;
-use crate::access::{connect, connect_without_leader};
-use crate::args::Args;
-use crate::context::VerbContext;
+use crate::access::connect_without_leader;
+use crate::context::{CommandSession, VerbContext};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput};
 use crate::verbs::fsck;
@@ -38,11 +37,14 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// Shows the recovery that is possible, and carries it out if `intent` says so.
 pub(crate) async fn run(
-    args: &Args,
-    format: OutputFormat,
+    session: &CommandSession,
+    patience: std::time::Duration,
     intent: ChangeIntent,
 ) -> Result<ExitStatus, VerbFailure> {
-    args.cluster_secret_file().ok_or_else(needs_secret)?;
+    let (args, format) = (&session.options, session.options.format());
+    args.cluster_secret_file
+        .as_deref()
+        .ok_or_else(needs_secret)?;
     let (survivors, task) = search(&connect_without_leader(args)?).await?;
     let (RecoveryTask::Begin(plan) | RecoveryTask::Resume(plan)) = &task;
     let mut lines = preview::as_lines(&survivors.survey, plan);
@@ -70,7 +72,7 @@ pub(crate) async fn run(
         }
         // The commit point. A survivor that misses it learns of it from the others.
         survivors.spread(plan.founding, survivors.addresses()).await;
-        let context = reconnect(args, format).await?;
+        let context = reconnect(session, patience).await?;
         exit = complete(&context, &survivors, plan, &mut json).await?;
         survivors
             .tell(RecoveryStep::Finish(plan.founding), &lost)
@@ -141,12 +143,20 @@ fn refusal(obstacle: &RecoveryObstacle) -> VerbFailure {
 }
 
 /// Connects as soon as the new registry has a leader.
-async fn reconnect(args: &Args, format: OutputFormat) -> Result<VerbContext, VerbFailure> {
+async fn reconnect(
+    session: &CommandSession,
+    patience: std::time::Duration,
+) -> Result<VerbContext, VerbFailure> {
     let begin = Instant::now();
     loop {
-        match connect(args).await {
-            Ok(client) => return Ok(VerbContext::of(args, client, format)),
-            Err(failure) if begin.elapsed() > args.patience() => return Err(failure),
+        match session.connect().await {
+            Ok(context) => {
+                return Ok(VerbContext {
+                    patience,
+                    ..context
+                });
+            }
+            Err(failure) if begin.elapsed() > patience => return Err(failure),
             Err(_) => tokio::time::sleep(PAUSE).await,
         }
     }

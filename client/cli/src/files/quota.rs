@@ -8,7 +8,7 @@ use eggs_proto::{InodeId, QuotaCharge, QuotaLimits, QuotaUse};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde_json::{Value, json};
 
-use crate::args::QuotaVerb;
+use super::args::QuotaVerb;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::size::show_size;

@@ -7,7 +7,7 @@ use eggs_client::{Client, FollowLast};
 use eggs_proto::{Feature, InodeId, Policy, PolicyKind};
 use serde_json::{Value, json};
 
-use crate::args::PolicyVerb;
+use super::args::PolicyVerb;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::policy;
@@ -47,7 +47,7 @@ fn check_kind(context: &VerbContext, kind: PolicyKind) -> Result<(), VerbFailure
 }
 
 /// Refuses a feature that the level of the cluster does not permit, and says what to do.
-pub(super) fn check_level(client: &Client, needed: &Feature) -> Result<(), VerbFailure> {
+pub(crate) fn check_level(client: &Client, needed: &Feature) -> Result<(), VerbFailure> {
     if client.map().level.permits(needed) {
         return Ok(());
     }

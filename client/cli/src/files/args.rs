@@ -1,18 +1,16 @@
 //! Verbs for policies and retention locks.
 
 use std::ffi::OsString;
-use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 
-use super::settings::OperatorSecret;
 use crate::format::policy::{ExtentRows, PolicyName, parse_age, parse_keep, parse_rows};
-use crate::format::size::parse_size;
+use crate::format::size::{parse_count, parse_size};
 use crate::format::time::{PointInTime, parse_span, parse_when};
 
 /// What to do with policies.
 #[derive(Debug, Subcommand)]
-pub enum PolicyVerb {
+pub(crate) enum PolicyVerb {
     /// Show all policies that are set on any directory.
     List,
     /// Show the policies that apply, and which are set on the directory itself.
@@ -34,15 +32,12 @@ pub enum PolicyVerb {
         path: OsString,
         /// Which.
         kind: PolicyName,
-        /// File with the cluster secret. Only a shorter retention of old versions needs it.
-        #[arg(long, env = "EGGS_CLUSTER_SECRET_FILE", value_name = "FILE")]
-        cluster_secret_file: Option<PathBuf>,
     },
 }
 
 /// A policy to be set.
 #[derive(Debug, Subcommand)]
-pub enum PolicyValue {
+pub(crate) enum PolicyValue {
     /// How long old versions are kept.
     Snapshot {
         /// How long after removal or replacement, as in 10s, 5m, 12h, 30d; `forever`.
@@ -51,9 +46,6 @@ pub enum PolicyValue {
         /// At most this many old versions of a name.
         #[arg(long)]
         versions: Option<u32>,
-        /// File with the cluster secret. Only a shorter retention of old versions needs it.
-        #[arg(long, env = "EGGS_CLUSTER_SECRET_FILE", value_name = "FILE")]
-        cluster_secret_file: Option<PathBuf>,
     },
     /// Erasure scheme by extent size.
     Extent {
@@ -99,32 +91,11 @@ pub enum PolicyValue {
 
 /// How long files are kept, in milliseconds; `None` for ever.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RetentionTime(pub Option<u64>);
-
-impl PolicyVerb {
-    pub(crate) fn cluster_secret_file(&self) -> Option<&Path> {
-        match self {
-            Self::Set {
-                policy:
-                    PolicyValue::Snapshot {
-                        cluster_secret_file,
-                        ..
-                    },
-                ..
-            }
-            | Self::Clear {
-                kind: PolicyName::Snapshot,
-                cluster_secret_file,
-                ..
-            } => cluster_secret_file.as_deref(),
-            Self::List | Self::Get { .. } | Self::Set { .. } | Self::Clear { .. } => None,
-        }
-    }
-}
+pub(crate) struct RetentionTime(pub(crate) Option<u64>);
 
 /// What to do with retention locks and old versions.
 #[derive(Debug, Subcommand)]
-pub enum RetentionVerb {
+pub(crate) enum RetentionVerb {
     /// Keep all old versions below a directory for a period that no operator can shorten. Files
     /// there can no longer be changed in place.
     Lock {
@@ -136,51 +107,102 @@ pub enum RetentionVerb {
         /// Confirm that the lock cannot be removed before one whole period has passed.
         #[arg(long, required = true)]
         yes: bool,
-        /// The cluster secret.
-        #[command(flatten)]
-        secret: OperatorSecret,
     },
     /// Announce the end of a lock. The same command removes the lock one whole period later.
     Unlock {
         /// The directory, as `list` shows it.
         path: OsString,
-        /// The cluster secret.
-        #[command(flatten)]
-        secret: OperatorSecret,
     },
     /// Show all retention locks.
-    List {
-        /// The cluster secret.
-        #[command(flatten)]
-        secret: OperatorSecret,
-    },
+    List,
     /// Erase old versions of a file for good, unless a lock protects them.
     Purge(PurgeArguments),
 }
 
 /// Which old versions to erase.
 #[derive(Debug, Args)]
-pub struct PurgeArguments {
+pub(crate) struct PurgeArguments {
     /// The path that the file has or had.
-    pub path: OsString,
+    pub(crate) path: OsString,
     /// Only the version that had the name at this time, not all old ones; as for `cat`.
     #[arg(long, value_name = "TIME", value_parser = parse_when)]
-    pub version: Option<PointInTime>,
+    pub(crate) version: Option<PointInTime>,
     /// Erase them. Without this option, the command only lists them.
     #[arg(long)]
-    pub apply: bool,
-    /// The cluster secret.
-    #[command(flatten)]
-    pub secret: OperatorSecret,
+    pub(crate) apply: bool,
 }
 
-impl RetentionVerb {
-    pub(crate) fn cluster_secret_file(&self) -> &Path {
-        match self {
-            Self::Lock { secret, .. }
-            | Self::Unlock { secret, .. }
-            | Self::List { secret }
-            | Self::Purge(PurgeArguments { secret, .. }) => &secret.cluster_secret_file,
-        }
-    }
+/// Of `xattr`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum XattrVerb {
+    /// Show all of them.
+    List {
+        /// A file or directory.
+        path: OsString,
+    },
+    /// Print the value of one.
+    Get {
+        /// A file or directory.
+        path: OsString,
+        /// As in user.origin.
+        name: OsString,
+    },
+    /// Set one.
+    Set {
+        /// Refuse if it is there.
+        #[arg(long, conflicts_with = "replace")]
+        create: bool,
+        /// Refuse if it is not there.
+        #[arg(long)]
+        replace: bool,
+        /// A file or directory.
+        path: OsString,
+        /// As in user.origin.
+        name: OsString,
+        /// Its value, up to 64 KiB.
+        value: OsString,
+    },
+    /// Remove one.
+    Remove {
+        /// A file or directory.
+        path: OsString,
+        /// As in user.origin.
+        name: OsString,
+    },
+}
+
+/// What to do with quotas.
+#[derive(Debug, Subcommand)]
+pub(crate) enum QuotaVerb {
+    /// Limit everything below a directory. Replaces all limits that it had.
+    Set {
+        /// The directory.
+        path: OsString,
+        /// Most bytes of files, as in 10T.
+        #[arg(long, value_name = "SIZE", value_parser = parse_size, required_unless_present = "files")]
+        bytes: Option<u64>,
+        /// Count the bytes of old versions, too. Deleting then makes no room until they expire.
+        #[arg(long, requires = "bytes")]
+        count_old: bool,
+        /// Most files, symlinks and directories, as in 1M for a million.
+        #[arg(long, value_name = "NUMBER", value_parser = parse_count)]
+        files: Option<u64>,
+    },
+    /// Show the quotas that limit a directory, its own and those above it.
+    Show {
+        /// The directory.
+        #[arg(default_value = "/")]
+        path: OsString,
+    },
+    /// Remove the quota of a directory.
+    Clear {
+        /// The directory.
+        #[arg(required_unless_present = "removed")]
+        path: Option<OsString>,
+        /// Remove the quotas of all directories that were removed.
+        #[arg(long, conflicts_with = "path")]
+        removed: bool,
+    },
+    /// Show all quotas of the cluster.
+    List,
 }

@@ -7,7 +7,7 @@ use eggs_client::FollowLast;
 use eggs_proto::{Xattr, XattrMode, XattrName};
 use serde_json::{Value, json};
 
-use crate::args::XattrVerb;
+use super::args::XattrVerb;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::{OutputFormat, VerbOutput};

@@ -7,13 +7,13 @@ use eggs_proto::settings::SettingChange;
 use eggs_proto::{InodeId, Time};
 use serde_json::{Value, json};
 
-use super::audit::paths;
-use super::identity::settings;
-use crate::args::RetentionVerb;
+use super::args::RetentionVerb;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::time::{show_log_ms, show_span};
 use crate::output::{OutputFormat, VerbOutput};
+use crate::verbs::audit::paths;
+use crate::verbs::identity::settings;
 
 struct LockedTree {
     dir: InodeId,
@@ -27,7 +27,7 @@ pub(crate) async fn run(
 ) -> Result<ExitStatus, VerbFailure> {
     let change = match verb {
         RetentionVerb::Purge(arguments) => return super::purge::run(context, &arguments).await,
-        RetentionVerb::List { .. } => None,
+        RetentionVerb::List => None,
         RetentionVerb::Lock { path, keep, .. } => {
             let dir = context.directory(&path, "lock").await?.inode;
             Some((path, SettingChange::LockRetention { dir, keep_ms: keep }))

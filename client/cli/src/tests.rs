@@ -1,20 +1,22 @@
 //! What the command line takes.
 
 use super::*;
-use clap::CommandFactory as _;
+use crate::files::args::{PolicyValue, PolicyVerb, QuotaVerb, RetentionTime, XattrVerb};
+use crate::format::time::PointInTime;
+use std::path::PathBuf;
 
-fn parse(line: &[&str]) -> Result<Args, clap::Error> {
-    Args::try_parse_from(std::iter::once(&"eggscli").chain(line))
+fn parse(line: &[&str]) -> Result<CommandLine, clap::Error> {
+    CommandLine::try_parse_from(std::iter::once(&"eggscli").chain(line))
 }
 
 #[test]
 fn the_definition_is_sound() {
-    Args::command().debug_assert();
+    CommandLine::command().debug_assert();
 }
 
 #[test]
 fn help_mentions_every_verb() {
-    let help = Args::command().render_long_help().to_string();
+    let help = CommandLine::command().render_long_help().to_string();
     let verbs = [
         "ls",
         "cat",
@@ -61,7 +63,7 @@ fn help_mentions_every_verb() {
             .any(|line| line.trim_start().starts_with(&format!("{verb} ")));
         assert!(listed, "{verb} is missing in:\n{help}");
     }
-    for command in Args::command().get_subcommands() {
+    for command in CommandLine::command().get_subcommands() {
         assert!(
             verbs.contains(&command.get_name()),
             "{} is not expected",
@@ -74,20 +76,25 @@ fn help_mentions_every_verb() {
 #[test]
 fn older_spellings_work_and_copy_into_has_the_path_first() {
     let args = parse(&["copy_into", "/remote", "local"]).unwrap();
-    let CliVerb::CopyInto { path, local } = args.verb else {
+    let CliVerb::Files(FileVerb::CopyInto { path, local }) = args.verb else {
         panic!("{:?}", args.verb)
     };
     assert_eq!((path, local), ("/remote".into(), "local".into()));
     let args = parse(&["echo_into", "/f", "text"]).unwrap();
-    assert!(matches!(args.verb, CliVerb::Write { .. }));
+    assert!(matches!(args.verb, CliVerb::Files(FileVerb::Write { .. })));
     let args = parse(&["transient_files", "--json"]).unwrap();
-    assert!(args.json && matches!(args.verb, CliVerb::TransientFiles));
+    assert!(args.options.json && matches!(args.verb, CliVerb::Files(FileVerb::TransientFiles)));
 }
 
 #[test]
 fn every_verb_takes_json_and_nonsense_is_a_usage_error() {
-    assert!(parse(&["ls", "-l", "/", "--json"]).unwrap().json);
-    assert!(parse(&["policy", "get", "/", "--json"]).unwrap().json);
+    assert!(parse(&["ls", "-l", "/", "--json"]).unwrap().options.json);
+    assert!(
+        parse(&["policy", "get", "/", "--json"])
+            .unwrap()
+            .options
+            .json
+    );
     for bad in [
         &["ln", "a"][..],
         &["fly"],
@@ -114,7 +121,7 @@ fn old_versions_are_named_by_times() {
         "/a",
     ];
     let args = parse(&line).unwrap();
-    let CliVerb::Undelete {
+    let CliVerb::Files(FileVerb::Undelete {
         recursive,
         name,
         version,
@@ -122,7 +129,7 @@ fn old_versions_are_named_by_times() {
         replace,
         dry_run,
         path,
-    } = args.verb
+    }) = args.verb
     else {
         panic!("{:?}", args.verb)
     };
@@ -140,7 +147,7 @@ fn extended_attributes_parse() {
     let line = ["xattr", "set", "--create", "/f", "user.a", "-1"];
     assert!(parse(&line).is_err(), "an option");
     let args = parse(&["xattr", "set", "--create", "/f", "user.a", "1"]).unwrap();
-    let CliVerb::Xattr(XattrVerb::Set { create, value, .. }) = args.verb else {
+    let CliVerb::Files(FileVerb::Xattr(XattrVerb::Set { create, value, .. })) = args.verb else {
         panic!("{:?}", args.verb)
     };
     assert_eq!((create, value), (true, "1".into()));
@@ -153,15 +160,10 @@ fn quotas_parse() {
     let set = ["quota", "set", "/d", "--cluster-secret-file", "s"];
     assert!(parse(&set).is_err(), "a limit is missing");
     let args = parse(&[&set[..], &["--bytes", "10T", "--files", "1M"]].concat()).unwrap();
-    assert_eq!(args.cluster_secret_file(), Some(Path::new("s")));
-    let CliVerb::Quota(QuotaVerb::Set { bytes, files, .. }) = args.verb else {
+    let CliVerb::Files(FileVerb::Quota(QuotaVerb::Set { bytes, files, .. })) = args.verb else {
         panic!("{:?}", args.verb)
     };
     assert_eq!((bytes, files), (Some(10 << 40), Some(1_000_000)));
-    assert_eq!(
-        parse(&["quota", "list"]).unwrap().cluster_secret_file(),
-        None
-    );
 }
 
 #[test]
@@ -177,11 +179,39 @@ fn policies_parse() {
         "3",
     ];
     let args = parse(&line).unwrap();
-    let CliVerb::Policy(PolicyVerb::Set { policy, .. }) = args.verb else {
+    let CliVerb::Files(FileVerb::Policy(PolicyVerb::Set { policy, .. })) = args.verb else {
         panic!("{:?}", args.verb)
     };
     let PolicyValue::Snapshot { keep, versions, .. } = policy else {
         panic!("{policy:?}")
     };
     assert_eq!((keep, versions), (RetentionTime(Some(10_000)), Some(3)));
+}
+
+#[test]
+fn only_operator_commands_use_the_cluster_secret() {
+    let select = |line: &[&str], given: Option<&str>| {
+        let CommandLine { mut options, verb } = parse(line).unwrap();
+        options.cluster_secret_file = given.map(PathBuf::from);
+        let selected = options.select_secret(verb.secret_use());
+        selected.map(|()| options.cluster_secret_file)
+    };
+    let set = ["quota", "set", "/d", "--files", "1"];
+    assert_eq!(select(&set, Some("s")).unwrap(), Some("s".into()));
+    assert!(select(&set, None).is_err());
+    assert_eq!(select(&["quota", "list"], Some("s")).unwrap(), None);
+    assert_eq!(select(&["rm", "/f"], Some("s")).unwrap(), None);
+}
+
+#[test]
+fn the_file_names_registry_and_secret_unless_an_option_does() {
+    let text = "#EGGS_REGISTRY=old\nEGGS_REGISTRY_PEERS=0=a:1\nEGGS_REGISTRY=\"a:1,b:1\"\n\
+                    EGGS_SECRET_FILE=/dev/null\n";
+    for (option, secret) in [(None, "/dev/null"), (Some("mine"), "mine")] {
+        let mut args = parse(&["status"]).unwrap().options;
+        args.secret_file = option.map(PathBuf::from);
+        args.use_host_cluster(text);
+        assert_eq!(args.registry, "a:1,b:1");
+        assert_eq!(args.secret_file, Some(secret.into()));
+    }
 }

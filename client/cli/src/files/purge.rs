@@ -8,7 +8,7 @@ use eggs_proto::shard::{BeginCollect, Snapshot};
 use eggs_proto::{InodeId, Refusal};
 use serde_json::json;
 
-use crate::args::PurgeArguments;
+use super::args::PurgeArguments;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::time::show_log_ms;
