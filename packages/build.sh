@@ -1,12 +1,11 @@
 #!/bin/sh
-# Packs compiled programs for Debian: build.sh PROGRAMS MANUAL OUT, with the directory of the programs, the program eggsmanual, and
+# Packs compiled programs for Debian: build.sh PROGRAMS OUT, with the directory of the programs and
 # where the packages go. docs/operate/packages.md says what is in them.
 set -eu
 
 programs=$(realpath "$1")
-manual=$(realpath "$2")
-mkdir -p "$3"
-out=$(realpath "$3")
+mkdir -p "$2"
+out=$(realpath "$2")
 root=$(realpath "$(dirname "$0")/..")
 # The programs of each package, with the sections of their manual pages.
 SERVER='eggsblocks.8 eggscdc.8 eggsgc.8 eggsrun.1 eggsshard.8 eggsshuckle.8'
@@ -40,8 +39,7 @@ for package in server client; do
     python3 "$root/packages/sbom.py" "eggsfs-$package" "$VERSION" "$tree/programs/$package"/* >"$tree/eggsfs-$package.cdx.json"
 done
 
-# shellcheck disable=SC2086 # lists of words
-"$manual" --programs "$programs" --out "$tree/manual" $SERVER $CLIENT
+for page in $SERVER $CLIENT; do "$programs/${page%.*}" --generate "$tree/manual" --section "${page#*.}"; done
 # A configuration file has a head of its own, or none, and with their defaults all options that the unit does not give.
 for unit in "$tree"/server/units/*@.service; do
     program=$(basename "$unit" @.service)

@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 export CARGO_TARGET_DIR
 host=$(rustc -vV | sed -n 's/^host: //p')
 # Benchmarks run the example `limits` to learn what the machine can do at best.
-programs="--locked --workspace --bins --example limits --features eggs-meta-server/jemalloc,eggs-registry-server/jemalloc"
+programs="--locked --workspace --bins --example limits --features eggs-meta-server/jemalloc,eggs-registry-server/jemalloc,eggs-trace/otlp"
 profiles=$CARGO_TARGET_DIR/profile
 known=$( (rustc -vV && cat Cargo.lock) | sha256sum | cut -c1-16)
 

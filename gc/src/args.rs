@@ -3,7 +3,6 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use eggs_obs::LogFormat;
 use eggs_proto::{NodeId, ProcessRole};
 
 /// Collects expired transient files, expired snapshots and garbage.
@@ -54,9 +53,9 @@ pub struct Args {
     /// Address for metrics and health over HTTP; also the address that the registry shows
     #[arg(long, default_value = "127.0.0.1:0")]
     pub http: SocketAddr,
-    /// How to write the log: `text` or `json`
-    #[arg(long, default_value_t)]
-    pub log_format: LogFormat,
+    /// Options of the log
+    #[command(flatten)]
+    pub log: eggs_obs::LogFormatOption,
 }
 
 fn parse_hours(text: &str) -> Result<f64, &'static str> {

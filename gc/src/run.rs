@@ -1,5 +1,6 @@
 //! Starts the process and runs it until shutdown.
 
+use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
@@ -32,18 +33,14 @@ use crate::review::review_loop;
 /// Time between attempts to connect to the registry.
 const CONNECT_PAUSE: Duration = Duration::from_millis(500);
 
-/// Runs the process until it is told to stop.
-pub fn main(args: Args) -> anyhow::Result<()> {
-    eggs_obs::init("eggsgc", args.log_format);
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
-    runtime.block_on(Box::pin(run(args)))
+/// Runs `eggsgc` until it is told to stop.
+pub fn main() -> ExitCode {
+    let args: Args = eggs_obs::parse_options("eggsgc");
+    let log = args.log.into();
+    eggs_obs::run_program("eggsgc", log, eggs_obs::ONE_THREAD, |stop| run(args, stop))
 }
 
-async fn run(args: Args) -> anyhow::Result<()> {
-    let stop = eggs_obs::shutdown_signal().context("listen for signals")?;
+async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let credentials = Credentials::of_process(&args.secret_file, args.node())?;
     std::fs::create_dir_all(&args.dir)
         .with_context(|| format!("create directory {}", args.dir.display()))?;
@@ -110,7 +107,6 @@ async fn run(args: Args) -> anyhow::Result<()> {
         }
     };
     let result = Box::pin(until_stopped(&stop, work)).await;
-    tracing::info!("stopped");
     result
 }
 

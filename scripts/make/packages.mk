@@ -17,8 +17,7 @@ DEB ?= $(CARGO_TARGET_DIR)/deb
 PACKED ?= $(DIST)
 deb: deps $(if $(filter $(DIST),$(PACKED)),dist) #! makes Debian packages of those programs; PACKED=DIR for others
 	@scripts/deps.sh deb
-	cargo build $(QUICK) --bin eggsmanual
-	packages/build.sh $(PACKED) $(BIN)/eggsmanual $(DEB)
+	packages/build.sh $(PACKED) $(DEB)
 
 deb-lint: deb ## checks the packages with lintian
 	lintian --allow-root --fail-on error,warning $(DEB)/*.deb

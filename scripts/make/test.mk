@@ -4,7 +4,7 @@
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
 REST_STAGES := deps-test-all test-programs \
 	+s3-tools +python-install +checked-programs +kmod-guest cluster-test s3-test wait \
-	+sim-test +sim-bugs python-test kmod-test wait raft-crash
+	+sim-test +sim-bugs +otlp-test python-test kmod-test wait raft-crash
 # CI has 90 minutes on two cores. It leaves out these stages, and the slow parts of the kernel client's test.
 SLOW_STAGES := +rocksdb-test fuzz
 CI_KMOD_PARTS := reading names files hosts
@@ -82,6 +82,9 @@ rocksdb-test: deps-test ## tests the stores with RocksDB compiled from its sourc
 	@if [ -e .cargo/rocksdb.toml ]; then \
 		cargo nextest run --profile rocksdb --locked -p eggs-raft --lib --config .cargo/compiled-rocksdb.toml; \
 	else $(call skip,has nothing to add: all other tests use a compiled RocksDB); fi
+
+otlp-test: deps-test ## exports a trace to a collector, with the feature that only `make dist` turns on
+	cargo test --quiet --release --locked -p eggs-rpc --features eggs-trace/otlp --test rpc -- --ignored otlp::export
 
 fuzz-programs: deps
 	@scripts/deps.sh fuzz

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use eggs_obs::LogFormat;
 use eggs_proto::StorageClass;
 
 /// Serves the disks of one failure domain.
@@ -60,12 +59,9 @@ pub struct Args {
     /// Address for metrics and health over HTTP
     #[arg(long)]
     pub http: Option<SocketAddr>,
-    /// Log requests that take at least so many milliseconds, with the id of their trace
-    #[arg(long, env = "EGGS_SLOW_MS", default_value_t = eggs_trace::SLOW_MS)]
-    pub slow_ms: u64,
-    /// How to write the log: `text` or `json`
-    #[arg(long, default_value_t)]
-    pub log_format: LogFormat,
+    /// Options of the log
+    #[command(flatten)]
+    pub log: eggs_obs::LogOptions,
 }
 
 /// A disk of the command line.

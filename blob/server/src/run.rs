@@ -1,5 +1,7 @@
 //! Starts the process and runs it until shutdown.
 
+use std::num::NonZeroUsize;
+use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,25 +33,16 @@ const LOOKS_PER_SWEEP: u32 = 30;
 /// The default number of threads for the network is at most this.
 const THREADS_MAX: usize = 8;
 
-/// Runs the process until it is told to stop.
-pub fn main(args: Args) -> anyhow::Result<()> {
+/// Runs `eggsblocks` until it is told to stop.
+pub fn main() -> ExitCode {
     memory::tune_allocator();
-    eggs_obs::init("eggsblocks", args.log_format);
-    eggs_trace::set_slow_threshold(Duration::from_millis(args.slow_ms));
+    let args: Args = eggs_obs::parse_options("eggsblocks");
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
-    let threads = args.threads.map_or(cores.min(THREADS_MAX), usize::from);
-    let mut builder = match threads {
-        1 => tokio::runtime::Builder::new_current_thread(),
-        _ => tokio::runtime::Builder::new_multi_thread(),
-    };
-    let runtime = builder.worker_threads(threads).enable_all().build();
-    let runtime = runtime.context("start the runtime")?;
-    runtime.block_on(run(args))
+    let threads = args.threads.or(NonZeroUsize::new(cores.min(THREADS_MAX)));
+    eggs_obs::run_program("eggsblocks", args.log, threads, |stop| run(args, stop))
 }
 
-async fn run(args: Args) -> anyhow::Result<()> {
-    let stop = eggs_obs::shutdown_signal().context("listen for signals")?;
-    eggs_obs::raise_file_limit().context("raise the limit of open files")?;
+async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     let node = NodeId::new(ProcessRole::Blocks, args.id);
     let credentials = Credentials::of_process(&args.secret_file, node)?;
     std::fs::create_dir_all(&args.dir)
@@ -123,7 +116,6 @@ async fn run(args: Args) -> anyhow::Result<()> {
     tracing::info!(%address, "serving");
     let ended = end_if_refused(announcing, stop.clone());
     let ((), ended) = tokio::join!(server.run(stop), ended);
-    tracing::info!("stopped");
     ended
 }
 

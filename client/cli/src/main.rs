@@ -2,10 +2,14 @@
 
 use std::process::ExitCode;
 
+use clap::CommandFactory as _;
+
 // Released programs must not contain planted bugs.
 const _: () = assert!(!eggs_client::BUGS);
 
 fn main() -> ExitCode {
+    eggs_obs::generate_if_asked(eggs_cli::CommandLine::command);
+    eggs_trace::install_span_layer("eggscli");
     let args = eggs_cli::CommandLine::of_this_process();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -14,6 +18,7 @@ fn main() -> ExitCode {
         Ok(runtime) => {
             let code = runtime.block_on(eggs_cli::run(args));
             runtime.shutdown_background();
+            eggs_trace::finish_export();
             code
         }
         Err(error) => {

@@ -30,9 +30,9 @@ impl CommandTrace {
         let id = eggs_trace::new_id();
         if !wanted {
             let recorder = None;
-            return (Self { id, recorder }, TraceContext::new(id));
+            return (Self { id, recorder }, TraceContext::sampled(id, "command"));
         }
-        let (context, recorder) = TraceContext::recording(id, STEPS_MAX);
+        let (context, recorder) = TraceContext::recording(id, None, STEPS_MAX);
         let recorder = Some(recorder);
         (Self { id, recorder }, context)
     }

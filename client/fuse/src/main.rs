@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
 use eggs_client::{Client, ClientConfig, ReadCache, ReadFrom, parse_size};
 use eggs_fuse::cache_metrics::{CacheMetrics, show_cache};
 use eggs_fuse::mount::{Access, mount};
 use eggs_fuse::{Cluster, FileSystem, MountSettings, mount_metrics};
 use eggs_obs::http::{HttpServer, routes};
-use eggs_obs::{Health, LogFormat, Metrics, shutdown_signal};
+use eggs_obs::{Health, Metrics};
 use eggs_rpc::{Credentials, PeerRole};
 use tokio_util::sync::CancellationToken;
 
@@ -73,43 +73,20 @@ struct Arguments {
     /// File to be written once the mount answers
     #[arg(long)]
     ready_file: Option<PathBuf>,
-    /// Log requests that take at least so many milliseconds, with the id of their trace
-    #[arg(long, env = "EGGS_SLOW_MS", default_value_t = eggs_trace::SLOW_MS)]
-    slow_ms: u64,
-    /// `text` or `json`
-    #[arg(long, default_value_t)]
-    log_format: LogFormat,
+    /// Options of the log
+    #[command(flatten)]
+    log: eggs_obs::LogOptions,
 }
 
 fn main() -> ExitCode {
+    eggs_obs::generate_if_asked(Arguments::command);
     let arguments = Arguments::parse();
-    eggs_obs::init("eggsfuse", arguments.log_format);
-    eggs_trace::set_slow_threshold(Duration::from_millis(arguments.slow_ms));
-    match run(arguments) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("eggsfuse: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    eggs_obs::run_program("eggsfuse", arguments.log, None, |stop| {
+        serve(arguments, stop)
+    })
 }
 
-fn run(arguments: Arguments) -> anyhow::Result<()> {
-    if let Err(error) = eggs_obs::raise_file_limit() {
-        tracing::warn!(%error, "the limit of open files stays as it is");
-    }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
-    let result = runtime.block_on(serve(arguments));
-    // A lazily unmounted directory may still be in use; the process exits anyway.
-    runtime.shutdown_timeout(Duration::from_secs(1));
-    result
-}
-
-async fn serve(arguments: Arguments) -> anyhow::Result<()> {
-    let stop = shutdown_signal().context("wait for signals")?;
+async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<()> {
     let health = Health::default();
     let metrics = Metrics::new("eggsfuse");
     mount_metrics::register(&metrics);

@@ -69,10 +69,14 @@ pub(crate) struct MountRequest {
 
 impl MountRequest {
     pub(crate) fn new(operation: MountOperation, request: &Request) -> Self {
+        Self::in_trace(eggs_trace::new_id(), operation, request)
+    }
+
+    fn in_trace(id: eggs_proto::TraceId, operation: MountOperation, request: &Request) -> Self {
         Self {
             operation,
             process: request.pid(),
-            context: TraceContext::new(eggs_trace::new_id())
+            context: TraceContext::sampled(id, MountOperation::LABELS[operation as usize])
                 .for_user(request.uid().unwrap_or(crate::answers::OVERFLOW_ID)),
             began: Instant::now(),
         }
@@ -80,10 +84,7 @@ impl MountRequest {
 
     /// A request for an open file. All of them have the same id.
     pub(crate) fn of_file(operation: MountOperation, request: &Request, file: FileHandle) -> Self {
-        let mut new = Self::new(operation, request);
-        new.context = TraceContext::new(eggs_trace::id_of_file(file.0))
-            .for_user(request.uid().unwrap_or(crate::answers::OVERFLOW_ID));
-        new
+        Self::in_trace(eggs_trace::id_of_file(file.0), operation, request)
     }
 
     /// Attributes the request to the user who opened the file. The kernel sends a release, and

@@ -29,7 +29,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use clap::Parser;
+use clap::{CommandFactory as _, Parser};
 
 use crate::args::{Cli, Command};
 use crate::layout::ClusterLayout;
@@ -37,6 +37,7 @@ use crate::layout::ClusterLayout;
 const USAGE: u8 = 2;
 
 fn main() -> ExitCode {
+    eggs_obs::generate_if_asked(Cli::command);
     let cli = Cli::parse();
     let Some(dir) = cli.dir.clone() else {
         eprintln!("eggsrun: which cluster? Give --dir DIR; a new directory becomes a new cluster");

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use anyhow::Context;
 use clap::Parser;
 use eggs_client::{Client, ClientConfig, ReadFrom};
-use eggs_obs::LogFormat;
 use eggs_rpc::{Credentials, PeerRole};
 
 /// Serve a directory of EggsFS by the protocol of S3.
@@ -58,9 +57,9 @@ pub struct Arguments {
     /// Address for /metrics and /health
     #[arg(long)]
     pub http: Option<SocketAddr>,
-    /// `text` or `json`
-    #[arg(long, default_value_t)]
-    pub log_format: LogFormat,
+    /// Options of the log
+    #[command(flatten)]
+    pub log: eggs_obs::LogFormatOption,
 }
 
 impl Arguments {

@@ -56,8 +56,9 @@ impl Service<Request<Incoming>> for HttpService {
     /// Clients find the trace id in the header `x-amz-request-id`, as on other S3 servers.
     fn call(&self, request: Request<Incoming>) -> Self::Future {
         let id = eggs_trace::new_id();
+        let context = TraceContext::sampled(id, request.method().as_str());
         let answering = self.clone().answer(request.map(Body::from));
-        let answered = TraceContext::new(id).scope(answering);
+        let answered = context.scope(answering);
         let answered = answered.map(move |answer| Ok(finish(answer?, &id.to_string())));
         answered.boxed()
     }

@@ -13,7 +13,6 @@ mod conditions;
 mod cors;
 mod expiry;
 mod http_service;
-mod listener;
 mod object_service;
 mod operations;
 mod request_rules;
@@ -27,18 +26,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use clap::Parser as _;
+use clap::{CommandFactory as _, Parser as _};
 use eggs_object_store::{ObjectOwner, ObjectTree};
-use eggs_obs::http::{HttpServer, routes};
-use eggs_obs::{Health, Metrics, shutdown_signal};
+use eggs_obs::http::{HttpLimits, HttpServer, routes};
+use eggs_obs::{Health, Metrics};
 use eggs_rpc::HttpsAcceptor;
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::service::S3ServiceBuilder;
+use tokio_util::sync::CancellationToken;
 
 use access_keys::AccessGate;
 use arguments::Arguments;
 use http_service::HttpService;
-use listener::HttpListener;
 use object_service::ObjectService;
 
 // What is shipped has no deliberate bugs.
@@ -52,32 +51,14 @@ const XML_BYTES_MAX: usize = 4 << 20;
 const FORM_BYTES_MAX: usize = 4 << 10;
 
 fn main() -> ExitCode {
+    eggs_obs::generate_if_asked(Arguments::command);
     let arguments = Arguments::parse();
-    eggs_obs::init("eggss3", arguments.log_format);
-    match run(arguments) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("eggss3: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    eggs_obs::run_program("eggss3", arguments.log.into(), None, |stop| {
+        serve(arguments, stop)
+    })
 }
 
-fn run(arguments: Arguments) -> anyhow::Result<()> {
-    if let Err(error) = eggs_obs::raise_file_limit() {
-        tracing::warn!(%error, "the limit of open files stays as it is");
-    }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("start the runtime")?;
-    let result = runtime.block_on(serve(arguments));
-    runtime.shutdown_timeout(Duration::from_secs(1));
-    result
-}
-
-async fn serve(arguments: Arguments) -> anyhow::Result<()> {
-    let stop = shutdown_signal().context("wait for signals")?;
+async fn serve(arguments: Arguments, stop: CancellationToken) -> anyhow::Result<()> {
     let health = Health::default();
     if let Some(address) = arguments.http {
         let server = HttpServer::bind(address).await?;
@@ -104,7 +85,15 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
         ..ObjectOwner::default()
     };
     let tree = tree.with_owner(owner);
-    let listener = HttpListener::bind(arguments.listen, arguments.connections).await?;
+    let mut server = HttpServer::bind(arguments.listen).await?;
+    server.tls = tls;
+    let limits = HttpLimits {
+        connections_max: arguments.connections as usize,
+        idle_max: Duration::from_secs(60),
+        lifetime: None, // a transfer may take hours
+        drain_timeout: Some(Duration::from_secs(30)),
+        allows_plain: false,
+    };
     let days = Duration::from_secs(u64::from(arguments.keep_uploads_days) * 24 * 3600);
     tokio::spawn(expiry::expire_uploads(tree.clone(), days));
 
@@ -119,8 +108,9 @@ async fn serve(arguments: Arguments) -> anyhow::Result<()> {
     config.form_max_fields_size = FORM_BYTES_MAX;
     service.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
     health.set_ready();
-    tracing::info!(address = %listener.address(), root = arguments.root, "serving S3");
+    tracing::info!(address = %server.local_addr(), root = arguments.root, "serving S3");
     let s3 = service.build();
-    listener.run(HttpService { s3, objects }, tls, stop).await;
+    let service = HttpService { s3, objects };
+    server.run_service(service, limits, stop).await;
     Ok(())
 }

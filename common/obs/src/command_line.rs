@@ -1,4 +1,4 @@
-//! The options and the exit of a server.
+//! The options of a server.
 //!
 //! `--config FILE` gives options as TOML: `--cache-mb 64` is `cache-mb = 64`, a flag is `true`, and
 //! a repeated option is a list. The command line wins over the environment, and that over the file.
@@ -6,7 +6,6 @@
 use std::ffi::OsString;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::error::ErrorKind;
@@ -20,19 +19,22 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Parses the command line and the file of `--config`. Ends the process with status 2 if they are
 /// wrong.
 pub fn parse_options<T: Parser>(program: &'static str) -> T {
-    let matches = matches(T::command().name(program), std::env::args_os().collect());
-    matches
+    let command = || add_config_option(T::command().name(program));
+    crate::generate_if_asked(command);
+    matches(command(), std::env::args_os().collect())
         .and_then(|matches| T::from_arg_matches(&matches))
         .unwrap_or_else(|error| error.exit())
 }
 
-fn matches(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
+fn add_config_option(command: Command) -> Command {
     let config = Arg::new(CONFIG)
         .long(CONFIG)
         .value_name("FILE")
         .value_parser(value_parser!(PathBuf));
-    let command =
-        command.arg(config.help("TOML file with further options, as in `log-format = \"json\"`"));
+    command.arg(config.help("TOML file with further options, as in `log-format = \"json\"`"))
+}
+
+fn matches(command: Command, mut words: Vec<OsString>) -> Result<ArgMatches, clap::Error> {
     let lenient = command.clone().mut_args(|arg| arg.required(false));
     // The strict command reports errors and prints the help.
     if let Ok(given) = lenient.clone().try_get_matches_from(&words)
@@ -57,7 +59,7 @@ fn read(path: &Path) -> Result<Table> {
         .read_to_string(&mut text)?;
     ensure!(
         (bytes as u64) < FILE_BYTES_MAX,
-        "the file is too large for options"
+        "a configuration file must be smaller than 1 MiB"
     );
     // The error quotes no line, because the file may be a secret by mistake.
     toml::from_str(&text).map_err(|error| {
@@ -114,27 +116,6 @@ fn as_words(command: &Command, given: &ArgMatches, table: &Table) -> Result<Vec<
     }
 }
 
-/// Returns the status of a server that has ended. Prints a failure as one sentence.
-pub fn exit_code(program: &str, result: Result<()>) -> ExitCode {
-    let Err(error) = result else {
-        return ExitCode::SUCCESS;
-    };
-    eprintln!("{program}: {}", sentence(&error));
-    ExitCode::FAILURE
-}
-
-/// Joins an error with its causes. Leaves out a cause that the text already contains.
-fn sentence(error: &anyhow::Error) -> String {
-    let causes = error.chain().skip(1).map(ToString::to_string);
-    causes.fold(error.to_string(), |said, cause| {
-        if said.contains(&cause) {
-            said
-        } else {
-            format!("{said}: {cause}")
-        }
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use clap::{CommandFactory as _, FromArgMatches as _};
@@ -158,7 +139,7 @@ mod tests {
         let path = file.path().to_str().unwrap();
         let words = [&["server", "--config", path], words].concat();
         match matches(
-            TestOptions::command(),
+            add_config_option(TestOptions::command()),
             words.iter().map(OsString::from).collect(),
         ) {
             Ok(matches) => {
@@ -199,11 +180,5 @@ mod tests {
                 "{said}"
             );
         }
-    }
-
-    #[test]
-    fn a_cause_is_said_once() {
-        let error = anyhow!("full").context("write: full").context("start");
-        assert_eq!(sentence(&error), "start: write: full");
     }
 }

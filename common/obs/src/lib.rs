@@ -8,22 +8,20 @@
 mod command_line;
 mod health;
 pub mod http;
-mod http_listener;
 mod log;
+mod manual;
 mod metrics;
 mod process;
-mod resources;
-mod shutdown;
+mod program;
 mod traced_format;
 
-pub use command_line::{exit_code, parse_options};
+pub use command_line::parse_options;
 pub use health::{Health, notify_started};
-pub use http_listener::{GuardedListener, GuardedStream};
-pub use log::{BadLogFormat, LogFormat, init};
+pub use log::{LogFormatOption, LogOptions, start_log};
+pub use manual::generate_if_asked;
 pub use metrics::{
     Counter, CounterBy, Family, FloatGauge, Gauge, GaugeBy, Histogram, HistogramBy, Measure,
     Metrics, SingleLabel,
 };
+pub use program::{ONE_THREAD, run_program};
 pub use prometheus_client;
-pub use resources::raise_file_limit;
-pub use shutdown::shutdown_signal;

@@ -1,12 +1,12 @@
 //! The log: one line per event on standard error.
 
-use std::fmt;
 use std::io::IsTerminal;
 use std::panic::PanicHookInfo;
-use std::str::FromStr;
+use std::time::Duration;
 
+use eggs_trace::{SLOW_MS, SPAN_TARGET};
 use tracing_subscriber::filter::{LevelFilter, Targets};
-use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::layer::{Layer as _, SubscriberExt as _};
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::traced_format::TracedFormat;
@@ -18,67 +18,63 @@ use crate::traced_format::TracedFormat;
 const DEFAULT_FILTER: &str =
     "info,openraft=error,openraft::raft::raft_inner=off,fuser::reply=error,s3s=off";
 
-/// The format of log lines.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LogFormat {
-    /// Readable text.
-    #[default]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum LogFormat {
     Text,
-    /// For log collectors: one JSON object per line.
     Json,
 }
 
-/// The text names no log format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a log format is `text` or `json`")]
-pub struct BadLogFormat;
-
-impl FromStr for LogFormat {
-    type Err = BadLogFormat;
-
-    fn from_str(text: &str) -> Result<Self, BadLogFormat> {
-        match text {
-            "text" => Ok(Self::Text),
-            "json" => Ok(Self::Json),
-            _ => Err(BadLogFormat),
-        }
-    }
+/// The options for the log of a program that serves requests.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct LogOptions {
+    /// Log each request that takes at least MS milliseconds, with its trace id
+    #[arg(long, value_name = "MS", env = "EGGS_SLOW_MS", default_value_t = SLOW_MS)]
+    slow_ms: u64,
+    #[command(flatten)]
+    format: LogFormatOption,
 }
 
-impl fmt::Display for LogFormat {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Text => "text",
-            Self::Json => "json",
-        })
+/// The only option for the log of a program that logs no requests.
+#[derive(Clone, Copy, Debug, clap::Args)]
+pub struct LogFormatOption {
+    /// Format of the log: `text`, or `json` for one object per line
+    #[arg(long, value_name = "FORMAT", default_value = "text")]
+    #[arg(hide_possible_values = true)]
+    log_format: LogFormat,
+}
+
+impl From<LogFormatOption> for LogOptions {
+    fn from(format: LogFormatOption) -> Self {
+        let slow_ms = SLOW_MS;
+        Self { slow_ms, format }
     }
 }
 
 /// Starts logging, and logs panics as ERROR. The filter comes from `EGGS_LOG`, else from
 /// `RUST_LOG`, else it is `info`. It is a list of [`Targets`], such as `info,eggs_raft=debug`.
 /// Further calls have no effect.
-pub fn init(program: &str, format: LogFormat) {
+pub fn start_log(program: &'static str, options: LogOptions) {
+    eggs_trace::set_slow_threshold(Duration::from_millis(options.slow_ms));
     let (filter, complaint) = filter();
     let is_terminal = std::io::stderr().is_terminal();
-    let builder = tracing_subscriber::fmt()
-        .with_max_level(LevelFilter::TRACE)
+    let lines = tracing_subscriber::fmt::layer()
         .with_writer(std::io::stderr)
         .with_ansi(is_terminal);
-    let started = match format {
-        LogFormat::Text => builder
+    let lines = match options.format.log_format {
+        LogFormat::Text => lines
             .map_event_format(|format| TracedFormat(format.with_ansi(is_terminal)))
-            .finish()
-            .with(filter)
-            .try_init(),
-        LogFormat::Json => builder
+            .boxed(),
+        LogFormat::Json => lines
             .json()
             .flatten_event(true)
             .map_event_format(TracedFormat)
-            .finish()
-            .with(filter)
-            .try_init(),
+            .boxed(),
     };
-    if started.is_err() {
+    // A line shows the trace id and no spans, so that it looks the same in every request.
+    let subscriber = tracing_subscriber::registry()
+        .with(eggs_trace::span_layer(program))
+        .with(lines.with_filter(filter.with_target(SPAN_TARGET, LevelFilter::OFF)));
+    if subscriber.try_init().is_err() {
         return;
     }
     std::panic::set_hook(Box::new(log_panic));
@@ -128,9 +124,10 @@ mod tests {
 
     #[test]
     fn formats_have_names() {
-        for format in [LogFormat::Text, LogFormat::Json] {
-            assert_eq!(format.to_string().parse(), Ok(format));
-        }
-        assert_eq!("xml".parse::<LogFormat>(), Err(BadLogFormat));
+        let parse = |name| <LogFormat as clap::ValueEnum>::from_str(name, false).ok();
+        assert_eq!(
+            ["text", "json", "xml"].map(parse),
+            [Some(LogFormat::Text), Some(LogFormat::Json), None]
+        );
     }
 }

@@ -3,8 +3,8 @@
 
 use std::fmt;
 use std::fs;
-use std::time::{SystemTime, UNIX_EPOCH};
 
+use eggs_rpc::clock;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;
@@ -30,28 +30,26 @@ struct ProcessUsage {
 
 impl Default for ProcessCollector {
     fn default() -> Self {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
         Self {
-            started_seconds: now.map_or(0.0, |now| now.as_secs_f64()),
+            started_seconds: clock::wall().0 as f64 / 1e3,
         }
     }
 }
 
 impl Collector for ProcessCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let mut show = |name: &str, help: &str, metric: &dyn EncodableMetric| {
-            metric.show(&mut encoder, name, help)
+        let mut show = |name: &str, help: &str, metric: &dyn EncodeMetric| {
+            metric.encode(encoder.encode_descriptor(name, help, None, metric.metric_type())?)
         };
         show(
             "process_start_time_seconds",
             "Start of the process, seconds since 1970",
             &ConstGauge::new(self.started_seconds),
         )?;
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
         show(
             "eggs_process_clock_seconds",
             "Clock of the host, seconds since 1970",
-            &ConstGauge::new(now.map_or(0.0, |now| now.as_secs_f64())),
+            &ConstGauge::new(clock::wall().0 as f64 / 1e3),
         )?;
         // Without `/proc`, only the start time is available.
         let Some(usage) = ProcessUsage::read() else {
@@ -77,17 +75,6 @@ impl Collector for ProcessCollector {
             "Open files",
             &ConstGauge::new(usage.open_files),
         )
-    }
-}
-
-/// A metric of any type.
-trait EncodableMetric {
-    fn show(&self, to: &mut DescriptorEncoder<'_>, name: &str, help: &str) -> fmt::Result;
-}
-
-impl<M: EncodeMetric> EncodableMetric for M {
-    fn show(&self, to: &mut DescriptorEncoder<'_>, name: &str, help: &str) -> fmt::Result {
-        self.encode(to.encode_descriptor(name, help, None, self.metric_type())?)
     }
 }
 

@@ -44,7 +44,7 @@ impl PieceId {
 
 impl fmt::Display for PieceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(f, "{byte:02x}"))
+        f.write_str(&crate::hex::to_hex(self.0))
     }
 }
 
@@ -57,16 +57,7 @@ impl FromStr for PieceId {
     type Err = NotAPiece;
 
     fn from_str(text: &str) -> Result<Self, NotAPiece> {
-        let digits = text.as_bytes();
-        let mut id = [0; 32];
-        if digits.len() != 64 || !digits.iter().all(u8::is_ascii_hexdigit) {
-            return Err(NotAPiece);
-        }
-        for (byte, pair) in id.iter_mut().zip(text.as_bytes().chunks(2)) {
-            let pair = std::str::from_utf8(pair).map_err(|_| NotAPiece)?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| NotAPiece)?;
-        }
-        Ok(Self(id))
+        crate::hex::from_hex(text).map(Self).ok_or(NotAPiece)
     }
 }
 

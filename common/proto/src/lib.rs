@@ -21,6 +21,7 @@ pub mod founding;
 mod frame;
 mod growth;
 pub mod hello;
+pub mod hex;
 mod identity;
 mod ids;
 pub mod image;

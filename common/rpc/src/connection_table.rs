@@ -159,7 +159,7 @@ impl TableEntries {
 
 impl ConnectionPlace {
     /// Records that the connection has made progress.
-    pub fn note_activity(&self) {
+    fn note_activity(&self) {
         let now = self.table.clock.fetch_add(1, Ordering::Relaxed);
         self.entry.active.store(now, Ordering::Relaxed);
     }

@@ -15,7 +15,6 @@ use tokio::time::Instant;
 use crate::CertifiedKey;
 use crate::answer::Answer;
 use crate::handshake::PeerCertificate;
-use crate::server::RateLimitedLog;
 
 /// A received request.
 #[derive(Clone, Debug)]
@@ -54,7 +53,7 @@ pub struct Peer {
     /// False for servers and collectors. It is for statistics, not for rights.
     pub is_client: bool,
     pub(crate) certificate: Arc<PeerCertificate>,
-    pub(crate) log: Arc<RateLimitedLog>,
+    pub(crate) log: Arc<PeerLog>,
 }
 
 impl Peer {
@@ -76,7 +75,10 @@ impl Peer {
     /// Logs a refused request that no correct program sends. Writes at most one line per host every
     /// ten seconds.
     pub fn complain(&self, reason: &dyn Display) {
-        self.log.refused(self, reason);
+        if let Some(suppressed) = self.log.admit(self.address) {
+            let (peer, program) = (self.address, self.program.as_str());
+            tracing::warn!(%peer, program, %reason, suppressed, "request refused");
+        }
     }
 }
 
@@ -110,5 +112,22 @@ pub trait Handler: Send + Sync + 'static {
     /// for long. The default is false.
     fn runs_inline(&self) -> bool {
         false
+    }
+}
+
+/// Logs one line per misbehaving host every ten seconds.
+#[derive(Debug, Default)]
+pub(crate) struct PeerLog(eggs_trace::LogLimiter<std::net::IpAddr, 1>);
+
+impl PeerLog {
+    /// Logs why a connection was closed.
+    pub(crate) fn report(&self, peer: SocketAddr, reason: &dyn std::fmt::Display) {
+        if let Some(suppressed) = self.admit(peer) {
+            tracing::warn!(%peer, %reason, suppressed, "connection closed");
+        }
+    }
+
+    fn admit(&self, peer: SocketAddr) -> Option<u64> {
+        self.0.admit(peer.ip(), std::time::Instant::now())
     }
 }

@@ -22,9 +22,6 @@ use tokio_rustls::TlsAcceptor;
 const RELOAD: Duration = Duration::from_secs(60);
 const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// A connection after its handshake.
-pub type HttpsStream<S> = tokio_rustls::server::TlsStream<S>;
-
 /// A self-signed certificate with an ECDSA P-256 key. It does not expire, and is no authority.
 pub struct SelfSignedCertificate {
     /// The certificate, as PEM.
@@ -78,7 +75,7 @@ impl HttpsAcceptor {
     pub async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
         &self,
         stream: S,
-    ) -> io::Result<HttpsStream<S>> {
+    ) -> io::Result<tokio_rustls::server::TlsStream<S>> {
         let handshake = TlsAcceptor::from(self.config()).accept(stream);
         tokio::time::timeout(HANDSHAKE, handshake).await?
     }

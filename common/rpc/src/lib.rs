@@ -90,7 +90,7 @@ pub use founding_gate::FoundingGate;
 pub use frame_reader::payload_buffer;
 pub use handler::{Handler, Peer, Reply, Request};
 pub use handshake::DetachedConnection;
-pub use https::{HttpsAcceptor, HttpsStream, SelfSignedCertificate};
+pub use https::{HttpsAcceptor, SelfSignedCertificate};
 pub use limits::{ClientLimits, ServerLimits, machine_memory_bytes};
 pub use payload::Payload;
 pub use server::{ActivityMeter, MetadataOperation, Server};

@@ -1,10 +1,13 @@
 //! The request that a task works for.
 
 use std::cell::Cell;
+use std::num::NonZeroU64;
 
 use eggs_proto::TraceId;
+use tracing::{Instrument as _, Span};
 
-use crate::recorder::{StepParent, StepRecorder};
+use crate::recorder::StepRecorder;
+use crate::{SPAN_TARGET, export};
 
 tokio::task_local! {
     static CURRENT: TraceContext;
@@ -17,15 +20,15 @@ pub struct TraceContext {
     /// The user of another process that caused the request, for the audit log.
     uid: Option<u32>,
     /// Kind of the request, for the log.
-    request: Cell<&'static str>,
+    pub(crate) request: Cell<&'static str>,
     /// Whether the request waits on purpose, so that it is never slow.
     pub(crate) waits: Cell<bool>,
-    /// The step that new steps belong to; `None` if nothing is recorded.
-    pub(crate) parent: Option<StepParent>,
+    /// The parent of new spans; `None` if the request is not traced.
+    span: Option<Span>,
 }
 
 impl TraceContext {
-    /// Returns the context of a request.
+    /// Returns the context of a request that is not traced.
     pub fn new(id: TraceId) -> Self {
         Self {
             id: Some(id),
@@ -33,13 +36,28 @@ impl TraceContext {
         }
     }
 
-    /// Returns the context of a request whose first `steps_max` steps are recorded.
-    pub fn recording(id: TraceId, steps_max: usize) -> (Self, StepRecorder) {
-        let recorder = StepRecorder::new(steps_max);
-        let context = Self {
-            parent: Some(recorder.root()),
+    /// Returns the context of a request that enters the system in this process. It is traced if
+    /// the process exports spans, and the sampler selects it.
+    pub fn sampled(id: TraceId, name: &str) -> Self {
+        let span = export::is_enabled().then(|| open_root_span(id, name, None));
+        let span = span.filter(|span| export::span_id(span).is_some());
+        Self {
+            span,
             ..Self::new(id)
-        };
+        }
+    }
+
+    /// Returns the context of a traced request, and the recorder of its first `steps_max` steps.
+    /// `caller` is the [exported span](crate::OpenStep::exported_id) of another process.
+    pub fn recording(
+        id: TraceId,
+        caller: Option<NonZeroU64>,
+        steps_max: usize,
+    ) -> (Self, StepRecorder) {
+        let span = open_root_span(id, "request", caller);
+        let recorder = StepRecorder::attach(&span, steps_max);
+        let mut context = Self::new(id);
+        context.span = Some(span);
         (context, recorder)
     }
 
@@ -52,37 +70,38 @@ impl TraceContext {
 
     /// Returns the context of the current task.
     pub fn current() -> Self {
-        CURRENT.try_with(Clone::clone).unwrap_or_default()
+        let mut context: Self = CURRENT.try_with(Clone::clone).unwrap_or_default();
+        context.span = context.span.map(|_| Span::current());
+        context
     }
 
     /// Runs a future in this context.
     pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
-        CURRENT.scope(self, future)
+        let span = self.span.clone().unwrap_or_else(Span::none);
+        CURRENT.scope(self, future.instrument(span))
     }
 
     /// Runs a function in this context.
     pub fn run<T>(self, function: impl FnOnce() -> T) -> T {
+        let _entered = self.span.clone().map(Span::entered);
         CURRENT.sync_scope(self, function)
     }
+}
 
-    /// The id of the request, if it has one.
-    pub const fn id(&self) -> Option<TraceId> {
-        self.id
-    }
+fn open_root_span(id: TraceId, name: &str, caller: Option<NonZeroU64>) -> Span {
+    let span = tracing::info_span!(target: SPAN_TARGET, parent: None, "request", otel.name = name);
+    TraceContext::new(id).run(|| export::start_root_span(&span, caller));
+    span
+}
 
-    /// Returns true if the steps of the request are recorded.
-    pub const fn is_recording(&self) -> bool {
-        self.parent.is_some()
-    }
-
-    pub(crate) fn request(&self) -> &'static str {
-        self.request.get()
-    }
+/// Returns true if the current request has spans.
+pub(crate) fn is_traced() -> bool {
+    CURRENT.try_with(|context| context.span.is_some()) == Ok(true)
 }
 
 /// Returns the id of the current request.
 pub fn current_id() -> Option<TraceId> {
-    CURRENT.try_with(TraceContext::id).ok().flatten()
+    CURRENT.try_with(|context| context.id).ok().flatten()
 }
 
 /// Returns the user that [`TraceContext::for_user`] named for the current request.
@@ -90,13 +109,18 @@ pub fn current_uid() -> Option<u32> {
     CURRENT.try_with(|context| context.uid).ok().flatten()
 }
 
-/// Tells the kind of the current request, for the log.
+/// Names the kind of the current request, for the log and for its span.
 pub fn name_request(kind: &'static str) {
     // Fails only in a task without a context, whose requests are not logged.
-    let _ = CURRENT.try_with(|context| context.request.set(kind));
+    let _ = CURRENT.try_with(|context| {
+        context.request.set(kind);
+        if let Some(span) = &context.span {
+            span.record("otel.name", kind);
+        }
+    });
 }
 
-/// Tells that the current request waits on purpose, for a lock or an event. It is not logged as
+/// Marks the current request as waiting on purpose, for a lock or an event. It is not logged as
 /// slow.
 pub fn expect_waiting() {
     let _ = CURRENT.try_with(|context| context.waits.set(true));

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::bail;
 use clap::Parser;
 use eggs_proto::{NodeId, PLACES, ProcessRole};
 use eggs_raft::{Limits, Timing};
@@ -57,8 +57,8 @@ pub struct ServerArgs {
     #[arg(long)]
     pub http: Option<SocketAddr>,
     /// Number of threads for requests
-    #[arg(long, default_value_t = 1)]
-    pub threads: usize,
+    #[arg(long, default_value = "1")]
+    pub threads: std::num::NonZeroUsize,
     /// Milliseconds between heartbeats of leaders. All servers of this kind need the same value
     #[arg(long, default_value_t = HEARTBEAT_MS)]
     pub heartbeat_ms: u64,
@@ -68,17 +68,14 @@ pub struct ServerArgs {
     pub check_seconds: u64,
     /// Size of the RocksDB block cache in megabytes, allocated as needed; by default 1/96 of
     /// the machine's memory, at least 64
-    #[arg(long, default_value_t = default_cache_mb(), value_parser = cache_mb)]
+    #[arg(long, default_value_t = default_cache_mb(), hide_default_value = true, value_parser = cache_mb)]
     pub cache_mb: usize,
     /// Most connections of clients [default: one for each 256 KiB of memory, at least 16384]
     #[arg(long, value_name = "N")]
     pub connections_max: Option<std::num::NonZeroUsize>,
-    /// Log requests that take at least so many milliseconds, with the id of their trace
-    #[arg(long, env = "EGGS_SLOW_MS", default_value_t = eggs_trace::SLOW_MS)]
-    pub slow_ms: u64,
-    /// Format of the log: text or json
-    #[arg(long, default_value_t = eggs_obs::LogFormat::Text)]
-    pub log_format: eggs_obs::LogFormat,
+    /// Options of the log
+    #[command(flatten)]
+    pub log: eggs_obs::LogOptions,
 }
 
 impl ServerArgs {
@@ -178,24 +175,8 @@ where
     F: Future<Output = anyhow::Result<RunningServer>>,
 {
     let args: ServerArgs = eggs_obs::parse_options(program);
-    eggs_obs::init(program, args.log_format);
-    eggs_trace::set_slow_threshold(Duration::from_millis(args.slow_ms));
-    eggs_obs::exit_code(program, run(args, role, start))
-}
-
-fn run<F>(
-    args: ServerArgs,
-    role: ProcessRole,
-    start: impl FnOnce(ServerConfig) -> F,
-) -> anyhow::Result<()>
-where
-    F: Future<Output = anyhow::Result<RunningServer>>,
-{
-    eggs_obs::raise_file_limit().context("raise the limit of open files")?;
-    let runtime = runtime(args.threads)?;
-    let config = args.into_config(role)?;
-    let result = runtime.block_on(async {
-        let signal = eggs_obs::shutdown_signal().context("listen for signals")?;
+    eggs_obs::run_program(program, args.log, Some(args.threads), async |signal| {
+        let config = args.into_config(role)?;
         let running = tokio::select! {
             running = start(config) => running?,
             () = signal.cancelled() => return Ok(()),
@@ -206,22 +187,7 @@ where
             stop.cancel();
         });
         running.finished().await
-    });
-    // Remaining tasks must not keep the process alive.
-    runtime.shutdown_timeout(Duration::from_secs(1));
-    result
-}
-
-fn runtime(threads: usize) -> anyhow::Result<tokio::runtime::Runtime> {
-    let mut builder = match threads {
-        0 => bail!("--threads has to be at least 1"),
-        1 => tokio::runtime::Builder::new_current_thread(),
-        _ => tokio::runtime::Builder::new_multi_thread(),
-    };
-    if threads > 1 {
-        builder.worker_threads(threads);
-    }
-    builder.enable_all().build().context("start the runtime")
+    })
 }
 
 #[cfg(test)]
@@ -244,7 +210,7 @@ mod tests {
     fn peers_are_numbered() {
         let args = parse(&["--peers=0=127.0.0.1:7000,1=127.0.0.1:7001"]).unwrap();
         assert_eq!(args.peers[1], (1, "127.0.0.1:7001".parse().unwrap()));
-        assert_eq!((args.registry.len(), args.threads), (2, 1));
+        assert_eq!((args.registry.len(), args.threads.get()), (2, 1));
         for bad in [
             "--peers=127.0.0.1:7000",
             "--peers=x=127.0.0.1:1",

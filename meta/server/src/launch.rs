@@ -172,14 +172,7 @@ impl ProcessParts {
         background.spawn(|stop| async move { cluster.keep_fresh(stop).await });
         if let Some(http) = http {
             let routes = http::routes(self.metrics.clone(), self.health.clone());
-            background.spawn(|stop| async move {
-                if let Err(error) = http.run(routes, stop).await {
-                    tracing::error!(
-                        error = format!("{error:#}"),
-                        "the HTTP server for metrics and health has stopped"
-                    );
-                }
-            });
+            background.spawn(|stop| http.run(routes, stop));
         }
         let look = GroupGauges {
             metrics: NodeMetrics::register(&self.metrics),

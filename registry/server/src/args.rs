@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context, bail};
 use clap::Parser;
-use eggs_obs::LogFormat;
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_registry_server::{Beginning, Config, DashboardMode};
 use eggs_rpc::{Credentials, HttpsAcceptor};
@@ -80,12 +79,9 @@ pub struct Args {
     /// A disk or process that is silent for so many milliseconds is stale.
     #[arg(long, value_name = "MS", default_value_t = eggs_registry_state::STALE_MS)]
     stale_ms: u64,
-    /// Log requests that take at least so many milliseconds, with the id of their trace.
-    #[arg(long, value_name = "MS", env = "EGGS_SLOW_MS", default_value_t = eggs_trace::SLOW_MS)]
-    pub slow_ms: u64,
-    /// How to write the log: text or json.
-    #[arg(long, value_name = "FORMAT", default_value_t = LogFormat::Text)]
-    pub log_format: LogFormat,
+    /// Options of the log
+    #[command(flatten)]
+    pub log: eggs_obs::LogOptions,
 }
 
 impl Args {

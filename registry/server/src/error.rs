@@ -40,9 +40,6 @@ pub enum RunError {
         "cannot keep a certificate for the dashboard in --dir: {0}; make room there, or give --tls-certificate"
     )]
     Certificate(io::Error),
-    /// The HTTP server stopped unexpectedly.
-    #[error("the HTTP server stopped: {0}")]
-    Http(#[source] io::Error),
 }
 
 fn advice(cause: &io::Error) -> String {

@@ -10,6 +10,7 @@ use eggs_client::ClientConfig;
 use eggs_cluster::{ClusterClient, report_activity};
 use eggs_console::Console;
 use eggs_host::{DataDirectory, HostError, NodePlan, RecoveryAgent, ReplicaHost};
+use eggs_obs::http::HttpServer;
 use eggs_obs::{Health, Metrics};
 use eggs_proto::{GroupId, NodeId};
 use eggs_raft::lost_store::STORE;
@@ -24,7 +25,7 @@ use crate::dashboard_access::applied_grant;
 use crate::disk_latencies::PendingLatencies;
 use crate::handler::{RegistryHandler, standing};
 use crate::heartbeats::PendingHeartbeats;
-use crate::http::{HttpContext, HttpServer, prepare_certificate};
+use crate::http::{HttpContext, prepare_certificate, serve_http};
 use crate::leader_forwarding::LeaderForwarder;
 use crate::replica::{Replica, address};
 use crate::samples::SampleHistory;
@@ -86,8 +87,9 @@ pub async fn start(mut config: Config) -> Result<Registry, RunError> {
         .map_err(|cause| listen_error("--listen", config.listen, cause))?
         .metered(meter.clone());
     let tls = prepare_certificate(&config).map_err(RunError::Certificate)?;
-    let http = HttpServer::bind(config.http, tls).await;
-    let http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
+    let http = HttpServer::bind(config.http).await;
+    let mut http = http.map_err(|cause| listen_error("--http", config.http, cause))?;
+    http.tls = tls;
     let rpc = Client::new(
         config.credentials.clone(),
         "eggsshuckle",
@@ -240,9 +242,8 @@ async fn serve(
     let (listen, http_address) = (config.listen, config.http);
     tracing::info!(node = %replica.node, %listen, http = %http_address, "serving");
     let outcome = tokio::select! {
-        () = shutdown.cancelled() => Ok(()),
         fault = node.fatal() => Err(RunError::Fault(fault)),
-        error = http.run(Arc::new(web), console(config, &replica)) => Err(RunError::Http(error)),
+        () = serve_http(http, web, console(config, &replica), shutdown.clone()) => Ok(()),
         error = identity::confirm_again(host) => Err(error.into()),
     };
     if let Err(RunError::Fault(reason)) = &outcome {

@@ -141,6 +141,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-cli",
         &[
+            "eggs-obs",
             "eggs-shard",
             "eggs-proto",
             "eggs-rpc",
@@ -151,7 +152,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     (
         "eggs-run",
-        &["eggs-durable", "eggs-proto", "eggs-rpc", "eggs-client"],
+        &[
+            "eggs-obs",
+            "eggs-durable",
+            "eggs-proto",
+            "eggs-rpc",
+            "eggs-client",
+        ],
     ),
     ("eggs-model", &["eggs-proto"]),
     (
@@ -159,7 +166,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &["eggs-proto", "eggs-machine", "eggs-shard", "eggs-open-file"],
     ),
     ("eggs-crashfs", &[]),
-    ("eggs-manual", &[]),
     (
         "eggs-sim",
         &[

@@ -50,7 +50,7 @@ async fn metrics_and_health_are_served_until_shutdown() {
     assert!(get(address, "/health/ready").starts_with("HTTP/1.1 503"));
 
     stop.cancel();
-    running.await.unwrap().unwrap();
+    running.await.unwrap();
 }
 
 #[tokio::test]

@@ -2,7 +2,13 @@
 
 use std::process::Command;
 
-use eggs_obs::LogFormat;
+use clap::Parser;
+
+#[derive(Parser)]
+struct TeapotArgs {
+    #[command(flatten)]
+    log: eggs_obs::LogOptions,
+}
 
 const ROLE: &str = "EGGS_TEST_LOG_ROLE";
 
@@ -12,11 +18,16 @@ fn child() {
     let Ok(role) = std::env::var(ROLE) else {
         return;
     };
-    eggs_obs::init("teapot", role.parse::<LogFormat>().unwrap());
+    let args = TeapotArgs::parse_from(["teapot", "--log-format", &role]);
+    eggs_obs::start_log("teapot", args.log);
     tracing::debug!(secret = 1, "not shown by default");
     tracing::warn!(disk = 7, "disk is slow");
     let id = eggs_trace::new_id();
     eggs_trace::TraceContext::new(id).run(|| tracing::warn!(%id, "disk is slow for one"));
+    // No log filter may hide the steps of a traced request.
+    let (context, recorder) = eggs_trace::TraceContext::recording(id, None, 1);
+    context.run(|| eggs_trace::note_event(|| "boil".to_owned()));
+    assert_eq!(recorder.steps()[0].name, "boil");
     let panicked = std::thread::spawn(|| panic!("lid missing")).join();
     assert!(panicked.is_err());
 }
@@ -54,6 +65,7 @@ fn one_line_per_event_without_colours() {
 #[test]
 fn the_filter_and_json_work() {
     let log = log_of("json", "debug");
+    assert_eq!(log_of("json", "off"), "");
     let line = log.lines().find(|l| l.contains("not shown")).unwrap();
     assert!(
         line.starts_with('{') && line.contains("\"secret\":1"),

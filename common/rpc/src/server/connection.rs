@@ -24,14 +24,13 @@ use super::activity_meter::{ConnectionMeter, PayloadBytes};
 use super::inline_policy::InlinePolicy;
 use super::policing::IdentityBuckets;
 use super::request_memory::{ClientShare, MemoryGrant};
-use super::request_trace::RequestTrace;
 use super::{AuthenticatedPeer, ServerState};
 use crate::founding_gate::GatePass;
 use crate::frame_reader::{FrameReader, ReadError, payload_buffer};
 use crate::handshake::HandshakeConnection;
 use crate::limits::ms;
 use crate::send_queue::{OutFrame, ReplySlot, SendQueue};
-use crate::trace_prefix::TracePrefix;
+use crate::trace_prefix::{RequestTrace, TracePrefix};
 use crate::writer::write_frames;
 use crate::{Answer, Bulk, Handler, Peer, Request};
 

@@ -5,9 +5,7 @@ mod admission;
 mod connection;
 mod inline_policy;
 mod policing;
-mod rate_limited_log;
 mod request_memory;
-mod request_trace;
 pub(crate) mod unread_replies;
 
 use std::io;
@@ -23,6 +21,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::handler::PeerLog;
 use crate::handshake::{HandshakeConnection, HandshakeError, TlsSession};
 use crate::limits::ms;
 use crate::{
@@ -30,7 +29,6 @@ use crate::{
     ServerLimits, socket,
 };
 pub use activity_meter::{ActivityMeter, MetadataOperation};
-pub(crate) use rate_limited_log::RateLimitedLog;
 use request_memory::RequestMemory;
 
 /// Length of the kernel's queue of new connections.
@@ -57,7 +55,7 @@ struct ServerState<H> {
     /// Those of servers.
     servers: ConnectionTable,
     memory: RequestMemory,
-    log: Arc<RateLimitedLog>,
+    log: Arc<PeerLog>,
     policed: policing::PolicedIdentities,
     meter: ActivityMeter,
 }

@@ -67,7 +67,10 @@ impl Handler for Scripted {
         assert_ne!(&request.body[..], b"panic", "as asked");
         match &request.body[..] {
             b"busy" => std::thread::sleep(Duration::from_millis(5)),
-            b"trace" => eggs_trace::note_event(|| "work".to_owned()),
+            b"trace" => {
+                eggs_trace::name_request("Probe");
+                eggs_trace::note_event(|| "work".to_owned());
+            }
             held if held.starts_with(b"hold") => self.gate.acquire().await.unwrap().forget(),
             _ => {}
         }

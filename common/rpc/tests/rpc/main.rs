@@ -12,5 +12,6 @@ mod foundings;
 mod hostile;
 mod identities;
 mod inline_requests;
+mod otlp;
 mod stalling;
 mod traces;

@@ -25,7 +25,8 @@ async fn the_id_reaches_the_handler_and_steps_come_back() {
                 .body
         };
         let id = TraceId(7);
-        let (context, recorder) = TraceContext::recording(id, 10);
+        eggs_trace::install_span_layer("test");
+        let (context, recorder) = TraceContext::recording(id, None, 10);
         assert_eq!(context.scope(asked()).await, "Some(TraceId(7))");
         let expected = [(0, "connect to server"), (0, "server"), (1, "work")];
         let expected = expected.map(|(depth, name)| (depth, name.to_owned()));
@@ -54,7 +55,8 @@ async fn a_failed_attempt_is_a_step_with_its_cause() {
     let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = closed.local_addr().unwrap();
     drop(closed);
-    let (context, recorder) = TraceContext::recording(TraceId(7), 10);
+    eggs_trace::install_span_layer("test");
+    let (context, recorder) = TraceContext::recording(TraceId(7), None, 10);
     let client = client(ClientLimits::default());
     let asked = context.scope(ask(&client, address, LONG, "trace")).await;
     let cause = asked.unwrap_err().to_string();

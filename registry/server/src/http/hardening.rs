@@ -1,9 +1,11 @@
-//! Security headers for every response, and a refusal of methods that write where nobody signs in.
+//! Security headers for every response, and the refusal of plain HTTP and of unexpected methods.
 
 use axum::extract::Request;
+use axum::http::uri::Authority;
 use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
+use eggs_obs::http::UrlScheme;
 
 /// The dashboard loads only its own files.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
@@ -29,4 +31,18 @@ pub(super) async fn harden(request: Request, next: Next) -> Response {
         headers.insert(name, HeaderValue::from_static(value));
     }
     response
+}
+
+/// Refuses plain HTTP. Only the start page redirects, so a script that sends its token in the clear
+/// fails.
+pub(super) async fn require_tls(request: Request, next: Next) -> Response {
+    if request.extensions().get() == Some(&UrlScheme::Https) {
+        return next.run(request).await;
+    }
+    let host = request.headers().get(header::HOST);
+    let host = host.and_then(|host| Authority::try_from(host.as_bytes()).ok());
+    match host.filter(|_| request.uri().path() == "/") {
+        Some(host) => Redirect::temporary(&format!("https://{host}/")).into_response(),
+        None => (StatusCode::FORBIDDEN, "use https:// with this port\n").into_response(),
+    }
 }

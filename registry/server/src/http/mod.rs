@@ -10,11 +10,8 @@ mod certificate;
 mod dashboard;
 mod hardening;
 mod metrics;
-mod tls;
 mod web;
 
-use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -24,65 +21,32 @@ use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use eggs_console::Console;
-use eggs_rpc::HttpsAcceptor;
-use tokio::net::TcpListener;
+use eggs_obs::http::{HttpServer, answer_probe, answer_scrape};
+use tokio_util::sync::CancellationToken;
 
 use crate::status::{AppliedState, MapJson, ScrapeTarget};
 pub(crate) use certificate::prepare_certificate;
 pub(crate) use web::HttpContext;
 
-const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-
-/// A bound HTTP server, not yet running.
-pub(crate) struct HttpServer {
-    listener: TcpListener,
-    local: SocketAddr,
-    tls: Option<Arc<HttpsAcceptor>>,
-}
-
-impl HttpServer {
-    /// Binds the address; port 0 chooses a free one. Without `tls`, the dashboard is open.
-    pub(crate) async fn bind(
-        address: SocketAddr,
-        tls: Option<Arc<HttpsAcceptor>>,
-    ) -> io::Result<Self> {
-        let listener = TcpListener::bind(address).await?;
-        let local = listener.local_addr()?;
-        Ok(Self {
-            listener,
-            local,
-            tls,
-        })
-    }
-
-    pub(crate) const fn local_addr(&self) -> SocketAddr {
-        self.local
-    }
-
-    /// Serves until dropped. Returns only after a fault.
-    pub(crate) async fn run(self, web: Arc<HttpContext>, console: Arc<Console>) -> io::Error {
-        let status = status_routes(web.clone());
-        let pages = assets::routes()
-            .merge(dashboard::operator_routes(web.clone(), console.clone()))
-            .merge(console.clone().routes());
-        let served = match self.tls {
-            None => {
-                let listener = eggs_obs::GuardedListener::new(self.listener);
-                axum::serve(listener, router(web, pages.merge(status))).await
-            }
-            Some(acceptor) => {
-                let pages = pages
-                    .merge(console.guard_status(status))
-                    .route_layer(middleware::from_fn(tls::require_tls));
-                let service =
-                    router(web, pages).into_make_service_with_connect_info::<tls::UrlScheme>();
-                axum::serve(tls::TlsListener::new(self.listener, acceptor), service).await
-            }
-        };
-        served
-            .err()
-            .unwrap_or_else(|| io::Error::other("it ended by itself"))
-    }
+/// Serves until `stop`. Without TLS, the dashboard is open.
+pub(crate) async fn serve_http(
+    server: HttpServer,
+    web: HttpContext,
+    console: Arc<Console>,
+    stop: CancellationToken,
+) {
+    let web = Arc::new(web);
+    let status = status_routes(web.clone());
+    let pages = assets::routes()
+        .merge(dashboard::operator_routes(web.clone(), console.clone()))
+        .merge(console.clone().routes());
+    let pages = match server.tls {
+        None => pages.merge(status),
+        Some(_) => pages
+            .merge(console.guard_status(status))
+            .route_layer(middleware::from_fn(hardening::require_tls)),
+    };
+    server.run(router(web, pages), stop).await;
 }
 
 /// The routes that describe the cluster.
@@ -154,24 +118,17 @@ async fn cluster(State(web): State<Arc<HttpContext>>) -> Response {
 
 async fn show_metrics(State(web): State<Arc<HttpContext>>) -> Response {
     match web.encode_metrics() {
-        Ok(text) => ([(header::CONTENT_TYPE, OPEN_METRICS)], text).into_response(),
+        Ok(text) => answer_scrape(text),
         Err(fault) => unreadable(&fault),
     }
 }
 
 async fn live(State(web): State<Arc<HttpContext>>) -> Response {
-    state_of_process(web.live())
+    answer_probe(web.live())
 }
 
 async fn ready(State(web): State<Arc<HttpContext>>) -> Response {
-    state_of_process(web.ready())
-}
-
-fn state_of_process(state: Result<(), String>) -> Response {
-    match state {
-        Ok(()) => "ok\n".into_response(),
-        Err(reason) => (StatusCode::SERVICE_UNAVAILABLE, reason + "\n").into_response(),
-    }
+    answer_probe(web.ready())
 }
 
 fn json<T: IntoResponse>(

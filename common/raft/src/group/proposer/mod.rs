@@ -48,21 +48,19 @@ impl Proposer {
         deadline: Instant,
     ) -> ProposeResult {
         let step = OpenStep::begin(|| "commit to the Raft log".to_owned());
+        let wait = || OpenStep::begin(|| "wait for earlier entries".to_owned());
         let (reply, replied) = oneshot::channel();
         let is_idle = self.queue.push(QueuedCommand {
             command,
             deadline,
-            taken: deadline,
+            waiting: Some(step.span().in_scope(wait)),
             reply,
         })?;
         if is_idle {
             tokio::spawn(Arc::clone(self).run());
         }
         let answer = match tokio::time::timeout_at(deadline, replied).await {
-            Ok(Ok((taken, answer))) => {
-                step.note_beginning("wait for earlier entries", taken.into_std());
-                answer
-            }
+            Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(ProposeError::Stopped),
             Err(_) => Err(ProposeError::Deadline),
         };

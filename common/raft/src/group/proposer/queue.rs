@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use eggs_machine::Command;
 use eggs_proto::{BATCH_BYTES_MAX, BATCH_COMMANDS_MAX};
+use eggs_trace::OpenStep;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout};
@@ -18,16 +19,13 @@ const WAITING_BYTES_MAX: usize = 4 * BATCH_BYTES_MAX;
 
 pub(super) type ProposeResult = Result<Vec<u8>, ProposeError>;
 
-/// The reply to a command, and when an entry took the command.
-pub(super) type AnsweredCommand = (Instant, ProposeResult);
-
 /// A command and the channel for its reply.
 pub(super) struct QueuedCommand {
     pub(super) command: Command,
     pub(super) deadline: Instant,
-    /// When an entry took the command. Has no meaning before.
-    pub(super) taken: Instant,
-    pub(super) reply: oneshot::Sender<AnsweredCommand>,
+    /// Ends when an entry takes the command.
+    pub(super) waiting: Option<OpenStep>,
+    pub(super) reply: oneshot::Sender<ProposeResult>,
 }
 
 impl QueuedCommand {
@@ -36,7 +34,7 @@ impl QueuedCommand {
     }
 
     pub(super) fn answer(self, answer: ProposeResult) {
-        let _ = self.reply.send((self.taken, answer)); // the client may have given up
+        let _ = self.reply.send(answer); // the client may have given up
     }
 }
 
@@ -113,7 +111,9 @@ impl CommandQueue {
                 continue;
             }
             bytes += size;
-            next.taken = now;
+            if let Some(step) = next.waiting.take() {
+                step.end();
+            }
             batch.push(next);
         }
         state.is_running = !batch.is_empty();
@@ -156,7 +156,7 @@ mod tests {
         let waiting = QueuedCommand {
             command,
             deadline,
-            taken: deadline,
+            waiting: None,
             reply,
         };
         queue.push(waiting).unwrap()
