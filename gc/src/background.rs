@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::damage::{DataNews, EXAMPLES_MAX};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ListDamageReporters;
 use eggs_proto::{Feature, NodeId, ShardId};
 use futures::future::join_all;
 
@@ -84,8 +84,7 @@ pub(crate) async fn heal_reported_loop(
     let (began, mut attempts) = (Instant::now(), RecentAttempts::default());
     loop {
         let asked = Instant::now();
-        let request = RegistryRequest::Damage { reporter: None };
-        match client.registry::<Vec<NodeId>>(request).await {
+        match client.registry(ListDamageReporters).await {
             Ok(servers) => {
                 let stats =
                     reported::round(&healer, &servers, &mut attempts, began.elapsed()).await;

@@ -8,9 +8,8 @@ use eggs_client::{Client, ClientError};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::forward::ExtentForward;
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::GetSettings;
 use eggs_proto::retention::RetentionLocks;
-use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{ChangeRequest, GarbageBlock, ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{BlockServiceId, InodeId, MacTag, NodeId, ServiceState, ShardId};
 
@@ -134,9 +133,7 @@ impl Cluster for RemoteCluster {
     }
 
     async fn retention_locks(&self) -> RetentionLocks {
-        let settings = self
-            .client
-            .registry::<ClusterSettings>(RegistryRequest::Settings);
+        let settings = self.client.registry(GetSettings);
         settings.await.unwrap_or_default().retention_locks
     }
 

@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ReportWork;
 use eggs_proto::work::{WorkKind, WorkProgress, WorkStatus};
 use eggs_proto::{NodeId, Refusal};
 use eggs_rpc::TokenBucket;
@@ -143,11 +143,11 @@ impl WorkControls {
                     .set(work.is_paused().into());
                 (kind, progress)
             });
-            let request = RegistryRequest::ReportWork {
+            let request = ReportWork {
                 node,
                 progress: progress.into(),
             };
-            match client.registry::<Vec<WorkStatus>>(request).await {
+            match client.registry(request).await {
                 Ok(all) => self.obey(&all),
                 Err(ClientError::Refused(Refusal::Unsupported)) => self.obey(&[]), // an older registry
                 Err(error) => tracing::debug!(%error, "the progress was not reported"),

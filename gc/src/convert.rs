@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError, ConversionWalk, OutdatedExtent, OutdatedFile};
 use eggs_proto::conversion::{ConversionPart, ConversionRequest, ConversionScope};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::GetSettings;
 use eggs_proto::settings::{ClusterSettings, SettingChange};
 use eggs_proto::{BlockId, InodeId, Refusal, Time};
 use futures::{StreamExt as _, stream};
@@ -93,7 +93,7 @@ pub(crate) async fn convert_loop(client: &Client, args: &Args, work: &WorkContro
 
 async fn ask_loop(client: &Client, requests: &watch::Sender<ConversionRequests>) {
     loop {
-        match client.registry(RegistryRequest::Settings).await {
+        match client.registry(GetSettings).await {
             Ok(ClusterSettings { conversions, .. }) => {
                 let is_new = |(scope, request): (&ConversionScope, &ConversionRequest)| {
                     requests.borrow().get(scope).map(|old| old.requested) != Some(request.requested)

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::location::{DiskReview, ReviewProgress};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ListReviews;
 use eggs_proto::shard::ShardQuery;
 use eggs_proto::{
     BlockServiceId, BlockState, Epoch, Extent, ExtentBlock, ExtentBody, InodeId, ShardId,
@@ -63,7 +63,7 @@ async fn round(
     known: &mut BTreeMap<(BlockServiceId, Epoch), UnfinishedFiles>,
     metrics: &GcMetrics,
 ) -> Result<(), ClientError> {
-    let reviews: Vec<DiskReview> = client.registry(RegistryRequest::Reviews).await?;
+    let reviews: Vec<DiskReview> = client.registry(ListReviews).await?;
     let key = |review: &DiskReview| (review.service, review.began);
     known.retain(|old, _| reviews.iter().any(|review| key(review) == *old));
     if !reviews.is_empty() {
@@ -98,9 +98,7 @@ async fn round(
                     began,
                     shards,
                 };
-                client
-                    .registry::<()>(RegistryRequest::Reviewed { progress })
-                    .await?;
+                client.registry(progress).await?;
             }
         }
     }

@@ -4,7 +4,9 @@
 
 void eggs_put_map(struct eggs_writer *w)
 {
-	EGGS_PUT(w, registry_request, map, .known.is_some = false);
+	struct wire_registry_call call = { .request.kind = wire_registry_request_is_get_map };
+
+	wire_put_registry_call(w, &call);
 }
 
 void eggs_put_shard_head(struct eggs_writer *w, u8 shard, const struct wire_request_id *id,

@@ -13,11 +13,14 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use eggs_harness::{ClusterOptions, TestCluster};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::{RegistryReply, RegistryRequest, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{
+    GetMap, GetUpgradeStatus, Heartbeat, HeartbeatAck, RegisterNode, RegistryReply, ReportProgram,
+    ServiceRegistration, ServiceReport, TypedRequest,
+};
 use eggs_proto::upgrade::UpgradeStatus;
 use eggs_proto::{
     BlockServiceId, CallResult, Epoch, FailureDomainId, GroupId, MessageKind, NodeId, ProcessRole,
-    RequestId, ServiceKey, StorageClass, decode, encode,
+    ServiceKey, StorageClass, decode, encode,
 };
 use eggs_rpc::{Client, ClientLimits, Credentials};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -73,50 +76,41 @@ impl StandInHost {
         (first..first + DISKS_PER_HOST).map(BlockServiceId)
     }
 
-    async fn ask(&self, replica: usize, request: &RegistryRequest) -> Result<RegistryReply> {
+    async fn ask(&self, replica: usize, request: impl TypedRequest) -> Result<RegistryReply> {
+        let body = encode(&request.into_call(None)).into();
         let fleet = &self.fleet;
         let (address, kind) = (
             fleet.replicas[replica % fleet.replicas.len()],
             MessageKind::Registry,
         );
-        let call = (self.rpc).call(address, kind, TIMEOUT, encode(request).into(), Bytes::new());
+        let call = (self.rpc).call(address, kind, TIMEOUT, body, Bytes::new());
         let body = call.await?.body;
         (fleet.received_bytes).fetch_add(body.len() as u64, Ordering::Relaxed);
         Ok(decode::<CallResult<RegistryReply>>(&body)??)
     }
 
     async fn register(&self, upgrade: &UpgradeStatus) -> Result<()> {
-        let (node, client) = (self.node(), rand::random());
-        let id = |sequence| RequestId { client, sequence };
+        let node = self.node();
         let program = upgrade
             .processes
             .first()
             .context("find a version")?
             .program
             .clone();
-        self.ask(
-            0,
-            &RegistryRequest::Program {
-                id: id(0),
-                node,
-                program,
-            },
-        )
-        .await?;
+        self.ask(0, ReportProgram { node, program }).await?;
         let disk = |service| ServiceRegistration {
             service,
             key: ServiceKey::new([7; 32]),
             domain: FailureDomainId(FIRST_HOST + self.number),
             class: StorageClass::Hdd,
         };
-        let request = RegistryRequest::RegisterNode {
-            id: id(1),
+        let request = RegisterNode {
             node,
             address: format!("127.1.{}.{}:1", self.number >> 8, self.number & 255),
             groups: Vec::new(),
             services: self.disks().map(disk).collect(),
         };
-        self.ask(0, &request).await.map(drop)
+        self.ask(0, request).await.map(drop)
     }
 
     /// Sends a heartbeat, and fetches the changes that its answer announces.
@@ -138,7 +132,7 @@ impl StandInHost {
         match self
             .ask(
                 0,
-                &RegistryRequest::Heartbeat {
+                Heartbeat {
                     node,
                     leads,
                     services,
@@ -147,8 +141,10 @@ impl StandInHost {
             .await?
         {
             // A real host fetches the whole map once, at its start.
-            RegistryReply::Heard { epoch, .. } if *known == Epoch(0) => *known = epoch,
-            RegistryReply::Heard { epoch, .. } if epoch > *known => {
+            RegistryReply::Heard(Some(HeartbeatAck { epoch, .. })) if *known == Epoch(0) => {
+                *known = epoch
+            }
+            RegistryReply::Heard(Some(HeartbeatAck { epoch, .. })) if epoch > *known => {
                 self.refresh(self.number as usize, known).await?;
             }
             _unchanged => {}
@@ -157,11 +153,11 @@ impl StandInHost {
     }
 
     async fn refresh(&self, replica: usize, known: &mut Epoch) -> Result<()> {
-        let request = RegistryRequest::Map {
+        let request = GetMap {
             known: Some(*known),
             known_fills: None,
         };
-        match self.ask(replica, &request).await? {
+        match self.ask(replica, request).await? {
             RegistryReply::Unchanged => {}
             RegistryReply::MapChanges(changes) => *known = changes.epoch,
             RegistryReply::Map(map) => *known = map.epoch,
@@ -224,7 +220,7 @@ async fn measure_fleet(cluster: &TestCluster, count: u32, report: &mut BenchRepo
         })
     };
     let hosts: Vec<_> = (0..count).map(host).collect();
-    let upgrade: UpgradeStatus = client.registry(RegistryRequest::Upgrade).await?;
+    let upgrade: UpgradeStatus = client.registry(GetUpgradeStatus).await?;
     eprintln!("registering {count} hosts");
     let registering = stream::iter(&hosts).map(|host| host.register(&upgrade));
     registering.buffer_unordered(64).try_collect::<()>().await?;

@@ -10,7 +10,10 @@ use eggs_fuzz::{Session, push};
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::hello::{Hello, PeerRole};
-use eggs_proto::registry::{RegistryRequest, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{
+    Heartbeat, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport, SetServiceState,
+    TypedRequest as _,
+};
 use eggs_proto::shard::{
     AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile, CreateTransient,
     CreateWithExtent, DestroyTransient, DraftFate, DraftTerms, EndDraft, KeepAlive, KeepOld,
@@ -424,11 +427,7 @@ fn coordinator() -> Vec<Vec<u8>> {
 fn registry() -> Vec<Vec<u8>> {
     let node = NodeId::new(ProcessRole::Blocks, 1);
     let service = BlockServiceId(5);
-    let register = |sequence| RegistryRequest::RegisterNode {
-        id: RequestId {
-            client: 3,
-            sequence,
-        },
+    let registration = RegisterNode {
         node,
         address: "127.0.0.1:7".into(),
         groups: vec![(GroupId::CDC, vec![node])],
@@ -439,7 +438,7 @@ fn registry() -> Vec<Vec<u8>> {
             class: StorageClass::Hdd,
         }],
     };
-    let heartbeat = RegistryRequest::Heartbeat {
+    let heartbeat = Heartbeat {
         node,
         leads: vec![GroupId::CDC],
         services: vec![ServiceReport {
@@ -452,20 +451,24 @@ fn registry() -> Vec<Vec<u8>> {
             fenced: false,
         }],
     };
-    let set = RegistryRequest::SetServiceState {
-        id: RequestId {
-            client: 3,
-            sequence: 9,
-        },
+    let set = SetServiceState {
         service,
         state: ServiceState::Decommissioned,
     };
+    let id = |sequence| {
+        Some(RequestId {
+            client: 3,
+            sequence,
+        })
+    };
+    let register = |sequence| registration.clone().into_call(id(sequence));
+    let (set, heartbeat) = (set.into_call(id(9)), heartbeat.into_call(None));
     let sessions = [
         vec![register(1), heartbeat.clone()],
         vec![register(1), set.clone(), heartbeat.clone()],
         vec![set, heartbeat, register(1), register(2)],
     ];
-    let written = |requests: &Vec<RegistryRequest>| {
+    let written = |requests: &Vec<RegistryCall>| {
         let mut input = Vec::new();
         for request in requests {
             push(&mut input, 0, &encode(request));

@@ -5,9 +5,10 @@
 //! its own business; the oracle knows what it may make of those that were committed.
 
 use eggs_cluster::{ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra};
-use eggs_proto::registry::{RegistryRequest, ServiceRegistration, ServiceReport};
-use eggs_proto::{GroupId, NodeId, ProcessRole, RequestId, StorageClass};
-use eggs_registry_state::Beat;
+use eggs_proto::registry::{
+    Heartbeat, RegisterNode, RegistryCall, ServiceRegistration, ServiceReport, TypedRequest as _,
+};
+use eggs_proto::{GroupId, NodeId, ProcessRole, StorageClass};
 
 use crate::client::Client;
 use crate::disk::{CAPACITY_BYTES, Disk};
@@ -23,8 +24,8 @@ pub(crate) async fn announce(client: Client) {
         event = match announcer.next(event) {
             AnnounceAction::Register => {
                 let id = client.next_id();
-                let request = client.sim.with(|world| world.registration(id, node));
-                let event = tell(&client, request).await;
+                let request = client.sim.with(|world| world.registration(node));
+                let event = tell(&client, request.into_call(Some(id))).await;
                 registrations += u32::from(event == AnnounceEvent::Accepted);
                 if registrations > 1 {
                     let again = "a process registered again";
@@ -34,17 +35,8 @@ pub(crate) async fn announce(client: Client) {
             }
             // Simulated disks have no latency to report.
             AnnounceAction::Heartbeat(HeartbeatExtra::None | HeartbeatExtra::Latencies) => {
-                let Beat {
-                    node,
-                    leads,
-                    services,
-                } = client.sim.with(|world| world.beat(node));
-                let request = RegistryRequest::Heartbeat {
-                    node,
-                    leads,
-                    services,
-                };
-                tell(&client, request).await
+                let heartbeat = client.sim.with(|world| world.beat(node));
+                tell(&client, heartbeat.into_call(None)).await
             }
             AnnounceAction::Pause(pause) => {
                 client.sim.sleep_us(pause.as_micros() as u64).await;
@@ -54,7 +46,7 @@ pub(crate) async fn announce(client: Client) {
     }
 }
 
-async fn tell(client: &Client, request: RegistryRequest) -> AnnounceEvent {
+async fn tell(client: &Client, request: RegistryCall) -> AnnounceEvent {
     let deadline_us = client.deadline(ANNOUNCE_TIMEOUT.as_secs());
     match client.registry(request, deadline_us).await {
         Ok(_) => AnnounceEvent::Accepted,
@@ -64,14 +56,13 @@ async fn tell(client: &Client, request: RegistryRequest) -> AnnounceEvent {
 
 impl World {
     /// What a process says of itself when it starts.
-    fn registration(&self, id: RequestId, node: NodeId) -> RegistryRequest {
+    fn registration(&self, node: NodeId) -> RegisterNode {
         let hosted = |group: &GroupId| {
             let members = crate::group::members(*group);
             members.contains(&node).then_some((*group, members))
         };
         let disks = self.disks_of(node);
-        RegistryRequest::RegisterNode {
-            id,
+        RegisterNode {
             node,
             address: format!("127.0.0.1:{}", 20_000 + node.get() % 40_000),
             groups: self.groups.keys().filter_map(hosted).collect(),
@@ -80,7 +71,7 @@ impl World {
     }
 
     /// How a process is.
-    fn beat(&self, node: NodeId) -> Beat {
+    fn beat(&self, node: NodeId) -> Heartbeat {
         let leads = |group: &GroupId| {
             let process = self.processes.get(&node);
             process.is_some_and(|process| process.leads(*group, self.now_us))
@@ -92,7 +83,7 @@ impl World {
             }
             ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => Vec::new(),
         };
-        Beat {
+        Heartbeat {
             node,
             leads: groups,
             services: self.disks_of(node).map(report_of).collect(),

@@ -10,7 +10,7 @@ use eggs_cluster::{NextAttempt, ReplicaOrder, RetryPause, after_call_error};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{RegistryCall, RegistryReply, SetServiceState, TypedRequest as _};
 use eggs_proto::shard::{
     PlacedBlock, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
 };
@@ -260,14 +260,15 @@ impl Client {
         deadline_us: u64,
     ) -> Outcome<RegistryReply> {
         let id = self.next_id();
-        let request = RegistryRequest::SetServiceState { id, service, state };
-        self.registry(request, deadline_us).await
+        let request = SetServiceState { service, state };
+        self.registry(request.into_call(Some(id)), deadline_us)
+            .await
     }
 
     /// Asks the registry.
     pub async fn registry(
         &self,
-        request: RegistryRequest,
+        request: RegistryCall,
         deadline_us: u64,
     ) -> Outcome<RegistryReply> {
         let request = Request::Registry(request);

@@ -8,7 +8,7 @@ use eggs_client::{ClientError, ExtentHealing, HealAction, HealEvent, Healed};
 use eggs_gc::planning::RepairShare;
 use eggs_gc::{HealCluster, HealStats};
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{GetMap, RegistryReply, TypedRequest as _};
 use eggs_proto::shard::{PlacedBlock, ShardQuery, ShardReply};
 use eggs_proto::{ClusterMap, Extent, ExtentBody, InodeId, MacTag, ShardId};
 
@@ -60,11 +60,11 @@ impl HealCluster for SimulatedHealer {
             return Ok(self.map());
         }
         let deadline_us = self.0.deadline(PATIENCE_S);
-        let request = RegistryRequest::Map {
+        let request = GetMap {
             known: None,
             known_fills: None,
         };
-        match self.0.registry(request, deadline_us).await {
+        match self.0.registry(request.into_call(None), deadline_us).await {
             Ok(RegistryReply::Map(map)) => Ok(Arc::new(map)),
             Ok(_) => Err(error(Failure::TooLate)),
             Err(failure) => Err(error(failure)),

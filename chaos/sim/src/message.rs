@@ -3,7 +3,7 @@
 use eggs_proto::block::{BlockRequest, BlockResult};
 use eggs_proto::cdc::{CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{RegistryCall, RegistryReply};
 use eggs_proto::shard::{ShardCall, ShardReply};
 use eggs_proto::{CallResult, GroupId};
 
@@ -21,7 +21,7 @@ pub enum Request {
     /// To the coordinator.
     Cdc(CdcRequest),
     /// To the registry.
-    Registry(RegistryRequest),
+    Registry(RegistryCall),
     /// To a block service. The content of a write is only its facts.
     Block(BlockRequest),
 }

@@ -5,6 +5,7 @@ use eggs_cdc::{CdcCommand, StepOutcome, next_step};
 use eggs_machine::{Command, CommandHeader};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::hello::PeerRole;
+use eggs_proto::registry::SetQuota;
 use eggs_proto::shard::{SetPolicy, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{
     AccessRight, ClientIdentity, GroupId, IdentityRoot, InodeId, Name, NodeId, Policy, ProcessRole,
@@ -70,7 +71,7 @@ impl World {
             files_max: Some(self.random.between(3, 40)),
             counts_old: false,
         });
-        let command = RegistryCommand::SetQuota { dir, limits };
+        let command = RegistryCommand::from(SetQuota { dir, limits });
         let node = NodeId::new(ProcessRole::Registry, 0);
         let header = CommandHeader {
             clock: self.clock(node, GroupId::REGISTRY),

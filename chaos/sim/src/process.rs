@@ -7,10 +7,10 @@ use std::sync::Arc;
 use eggs_cdc::DrivenTransactions;
 use eggs_machine::SteadyClock;
 use eggs_proto::clock::{HostClocks, KeptDate};
+use eggs_proto::registry::Heartbeat;
 use eggs_proto::{
     BlockServiceId, ClusterMap, GroupId, NodeId, RequestId, ServiceKey, ShardId, Time,
 };
-use eggs_registry_state::Beat;
 
 use crate::leader::LeaderMemory;
 use crate::tasks::Slot;
@@ -70,7 +70,7 @@ pub struct Memory {
     /// Filled at the next such change.
     pub awaits_change: Option<Slot<()>>,
     /// Heartbeats since the last observation.
-    pub heard: BTreeMap<NodeId, Beat>,
+    pub heard: BTreeMap<NodeId, Heartbeat>,
     /// Term and true time of its last observation.
     pub observed: Option<(u64, u64)>,
 }

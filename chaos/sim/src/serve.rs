@@ -6,10 +6,10 @@ use eggs_machine::{Command, CommandHeader};
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::CdcRequest;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::registry::{RegistryReply, RegistryRequest, SpaceLevel};
+use eggs_proto::registry::{Heartbeat, RegistryCall, RegistryReply, RegistryRequest, SpaceLevel};
 use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, RequestId, ShardId, encode};
-use eggs_registry_state::{Beat, ClusterView, Registration, RegistryCommand};
+use eggs_registry_state::{ClusterView, RegistryChange, RegistryCommand};
 use eggs_shard::leader::{Admission, admit};
 use eggs_shard::{PrepareContext, QueryContext, ShardCommand};
 
@@ -270,217 +270,49 @@ impl World {
         }
     }
 
-    fn serve_registry(&mut self, caller: Caller, to: NodeId, request: RegistryRequest) {
-        let (id, command) = match request {
-            RegistryRequest::SetServiceState { id, service, state } => {
-                (id, RegistryCommand::SetServiceState { service, state })
-            }
-            RegistryRequest::Claim {
-                id,
-                node,
-                incarnation,
-            }
-            | RegistryRequest::Confirm {
-                id,
-                node,
-                incarnation,
-            } => (id, RegistryCommand::Claim { node, incarnation }),
-            RegistryRequest::Members { id, groups, .. } => {
-                (id, RegistryCommand::NoteMembers(groups))
-            }
-            RegistryRequest::Retire { id, node } => (id, RegistryCommand::Retire { node }),
-            RegistryRequest::Succeed {
-                id,
-                node,
-                was,
-                incarnation,
-            } => {
-                let command = RegistryCommand::NameSuccessor {
-                    node,
-                    was,
-                    incarnation,
-                };
-                (id, command)
-            }
-            RegistryRequest::Schemes { id, node, in_use } => {
-                (id, RegistryCommand::NoteSchemes { node, in_use })
-            }
-            RegistryRequest::RootSchemes { id, node, in_use } => {
-                (id, RegistryCommand::ReplaceSchemes { node, in_use })
-            }
-            RegistryRequest::SetQuota { id, dir, limits } => {
-                (id, RegistryCommand::SetQuota { dir, limits })
-            }
-            RegistryRequest::Program { id, node, program } => {
-                (id, RegistryCommand::NoteProgram { node, program })
-            }
-            RegistryRequest::RaiseLevel { id, level } => {
-                let version = String::new();
-                (id, RegistryCommand::RaiseLevel { level, version })
-            }
-            RegistryRequest::IssueIdentity { id, identity } => {
-                (id, RegistryCommand::IssueIdentity(identity))
-            }
-            RegistryRequest::ChangeSetting { id, change } => {
-                (id, RegistryCommand::ChangeSetting(change))
-            }
-            RegistryRequest::RevokeIdentity { id, name } => {
-                (id, RegistryCommand::RevokeIdentity { name })
-            }
-            RegistryRequest::MetricsAddress { id, node, address } => {
-                (id, RegistryCommand::NoteMetricsAddress { node, address })
-            }
-            RegistryRequest::Space { id, node, report } => {
-                (id, RegistryCommand::NoteSpace { node, report })
-            }
-            RegistryRequest::RegisterNode {
-                id,
-                node,
-                address,
-                groups,
-                services,
-            } => {
-                let registration = Registration {
-                    node,
-                    address,
-                    groups,
-                    services,
-                };
-                (id, RegistryCommand::RegisterNode(registration))
-            }
-            RegistryRequest::Heartbeat {
-                node,
-                leads,
-                services,
-            } => {
-                let beat = Beat {
-                    node,
-                    leads,
-                    services,
-                };
-                let state = &self.group(GroupId::REGISTRY).state;
-                if !eggs_registry_state::is_registered(state, node, &beat.services).unwrap_or(false)
-                {
-                    self.coverage
-                        .hit("registry: a heartbeat of somebody unknown");
-                    let refused = Err(CallError::Refused(Refusal::NotFound));
-                    return self.respond(to, caller, Response::Registry(refused));
+    fn serve_registry(&mut self, caller: Caller, to: NodeId, call: RegistryCall) {
+        let answer = match call.request {
+            RegistryRequest::Heartbeat(heartbeat) => self.receive_heartbeat(to, heartbeat),
+            RegistryRequest::GetMap(_) => self.read_map(to),
+            request => match RegistryChange::from_request(request) {
+                Some(change) => {
+                    let command = RegistryCommand::Change(change);
+                    let (body, known) = (encode(&command), Known::Registry(command));
+                    return self.propose_request(
+                        to,
+                        GroupId::REGISTRY,
+                        (call.id, body),
+                        known,
+                        caller,
+                    );
                 }
-                if let Some(process) = self.processes.get_mut(&to) {
-                    process.memory.heard.insert(node, beat);
-                }
-                return self.respond(to, caller, Response::Registry(Ok(RegistryReply::Done)));
-            }
-            // Simulated processes and disks have no copies.
-            RegistryRequest::ClaimLocation { .. }
-            | RegistryRequest::Reviews
-            | RegistryRequest::Reviewed { .. } => {
-                let refused = Err(CallError::Refused(Refusal::Unsupported));
-                return self.respond(to, caller, Response::Registry(refused));
-            }
-            // Nobody here measures time: disks answer at once.
-            RegistryRequest::Pace { .. }
-            | RegistryRequest::Describe { .. }
-            | RegistryRequest::Activity { .. } => {
-                return self.respond(to, caller, Response::Registry(Ok(RegistryReply::Done)));
-            }
-            RegistryRequest::Map { .. }
-            | RegistryRequest::Keys { .. }
-            | RegistryRequest::Health
-            | RegistryRequest::Upgrade
-            | RegistryRequest::Settings
-            | RegistryRequest::LastKnown
-            | RegistryRequest::NoteRecovery { .. }
-            | RegistryRequest::LostProcesses
-            | RegistryRequest::Dashboard { .. }
-            | RegistryRequest::Work
-            | RegistryRequest::Data
-            | RegistryRequest::NoteData { .. }
-            | RegistryRequest::ReportReplicas { .. }
-            | RegistryRequest::Position { .. }
-            | RegistryRequest::ReportWork { .. }
-            | RegistryRequest::Clock { .. }
-            | RegistryRequest::RateShare { .. }
-            | RegistryRequest::Identities
-            | RegistryRequest::RenewIdentity { .. }
-            | RegistryRequest::Certificates
-            | RegistryRequest::ChangeCertificates { .. }
-            | RegistryRequest::MapPart(_)
-            | RegistryRequest::Damage { .. }
-            | RegistryRequest::Disks { .. } => {
-                let answer = self.registry_read(to, &request);
-                return self.respond(to, caller, Response::Registry(answer));
-            }
+                // No simulated process sends other requests.
+                None => Err(Refusal::Unsupported.into()),
+            },
         };
-        let body = encode(&command);
-        let known = Known::Registry(command);
-        self.propose_request(to, GroupId::REGISTRY, (Some(id), body), known, caller);
+        self.respond(to, caller, Response::Registry(answer));
     }
 
-    fn registry_read(
-        &mut self,
-        to: NodeId,
-        request: &RegistryRequest,
-    ) -> CallResult<RegistryReply> {
+    fn receive_heartbeat(&mut self, to: NodeId, beat: Heartbeat) -> CallResult<RegistryReply> {
+        let state = &self.group(GroupId::REGISTRY).state;
+        if !eggs_registry_state::is_registered(state, beat.node, &beat.services).unwrap_or(false) {
+            self.coverage
+                .hit("registry: a heartbeat of somebody unknown");
+            return Err(Refusal::NotFound.into());
+        }
+        if let Some(process) = self.processes.get_mut(&to) {
+            process.memory.heard.insert(beat.node, beat);
+        }
+        Ok(RegistryReply::Heard(None))
+    }
+
+    fn read_map(&mut self, to: NodeId) -> CallResult<RegistryReply> {
         if !self.may_read(to, GroupId::REGISTRY) {
             return Err(CallError::Unavailable("no lease".into()));
         }
-        let state = &self.group(GroupId::REGISTRY).state;
-        let read = match request {
-            RegistryRequest::Keys { services } => {
-                eggs_registry_state::service_keys(state, services.clone()).map(RegistryReply::Keys)
-            }
-            RegistryRequest::Map { .. }
-            | RegistryRequest::Health
-            | RegistryRequest::RegisterNode { .. }
-            | RegistryRequest::ClaimLocation { .. }
-            | RegistryRequest::Reviews
-            | RegistryRequest::Reviewed { .. }
-            | RegistryRequest::Heartbeat { .. }
-            | RegistryRequest::SetServiceState { .. }
-            | RegistryRequest::Claim { .. }
-            | RegistryRequest::Confirm { .. }
-            | RegistryRequest::Members { .. }
-            | RegistryRequest::Retire { .. }
-            | RegistryRequest::Space { .. }
-            | RegistryRequest::Schemes { .. }
-            | RegistryRequest::RootSchemes { .. }
-            | RegistryRequest::SetQuota { .. }
-            | RegistryRequest::Program { .. }
-            | RegistryRequest::Upgrade
-            | RegistryRequest::RaiseLevel { .. }
-            | RegistryRequest::Settings
-            | RegistryRequest::LastKnown
-            | RegistryRequest::NoteRecovery { .. }
-            | RegistryRequest::LostProcesses
-            | RegistryRequest::Dashboard { .. }
-            | RegistryRequest::Work
-            | RegistryRequest::Data
-            | RegistryRequest::NoteData { .. }
-            | RegistryRequest::ReportReplicas { .. }
-            | RegistryRequest::Position { .. }
-            | RegistryRequest::ReportWork { .. }
-            | RegistryRequest::Clock { .. }
-            | RegistryRequest::RateShare { .. }
-            | RegistryRequest::Identities
-            | RegistryRequest::IssueIdentity { .. }
-            | RegistryRequest::ChangeSetting { .. }
-            | RegistryRequest::RevokeIdentity { .. }
-            | RegistryRequest::RenewIdentity { .. }
-            | RegistryRequest::Certificates
-            | RegistryRequest::ChangeCertificates { .. }
-            | RegistryRequest::MetricsAddress { .. }
-            | RegistryRequest::Pace { .. }
-            | RegistryRequest::Describe { .. }
-            | RegistryRequest::Activity { .. }
-            | RegistryRequest::Succeed { .. }
-            | RegistryRequest::MapPart(_)
-            | RegistryRequest::Damage { .. }
-            | RegistryRequest::Disks { .. } => {
-                ClusterView::read(state).map(|view| RegistryReply::Map(view.map))
-            }
-        };
-        read.map_err(|fault| CallError::Unavailable(fault.to_string()))
+        let view = ClusterView::read(&self.group(GroupId::REGISTRY).state);
+        let view = view.map_err(|fault| CallError::Unavailable(fault.to_string()))?;
+        Ok(view.map.into())
     }
 
     fn serve_block(&mut self, caller: Caller, to: NodeId, request: BlockRequest) {

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::NodeId;
 use eggs_proto::activity::{ProcessDescription, to_label};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::{DescribeNode, ReportActivity};
 use eggs_rpc::ActivityMeter;
 use tokio_util::sync::CancellationToken;
 
@@ -26,8 +26,8 @@ pub async fn report_activity(
             tokio::time::sleep(PERIOD).await;
             let report = meter.take_report(since.elapsed());
             since = Instant::now();
-            let request = RegistryRequest::Activity { node, report };
-            if let Err(error) = registry.registry::<()>(&request, ANNOUNCE_TIMEOUT).await {
+            let request = ReportActivity { node, report };
+            if let Err(error) = registry.registry(request, ANNOUNCE_TIMEOUT).await {
                 tracing::debug!(%error, "the registry was not told of the activity");
             }
         }
@@ -41,12 +41,11 @@ pub(crate) async fn describe(registry: &ClusterClient, registered: &Member, run:
     let mut disks = registered.devices.clone();
     disks.retain(|(id, _)| registered.services.iter().any(|disk| disk.service == *id));
     let host = host_name();
-    let request = RegistryRequest::Describe {
-        id: registry.next_request_id(),
+    let request = DescribeNode {
         node: registered.node,
         description: ProcessDescription { host, run, disks },
     };
-    let described = registry.registry::<()>(&request, ANNOUNCE_TIMEOUT).await;
+    let described = registry.registry(request, ANNOUNCE_TIMEOUT).await;
     matches!(described, Ok(()) | Err(GroupError::Refused(_)))
 }
 

@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use eggs_proto::activity::DiskDevice;
-use eggs_proto::registry::{DiskPace, RegistryRequest, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{
+    DiskPace, Heartbeat, RegisterNode, ReportDamage, ReportLatencies, ReportMetricsAddress,
+    ReportProgram, ServiceRegistration, ServiceReport,
+};
 use eggs_proto::upgrade::{Admission, ProgramVersion};
 use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
@@ -198,18 +201,13 @@ async fn register(
     member: &Member,
     complained: &mut bool,
 ) -> Result<AnnounceEvent, AnnounceEnd> {
-    let Member {
-        node,
-        address,
-        groups,
-        services,
-        devices: _,
-        http: _,
-        location: _,
-    } = member.clone();
+    let node = member.node;
     let program = program_version();
-    let reported = registry.report_program(node, program.clone(), ANNOUNCE_TIMEOUT);
-    let registered = match reported.await {
+    let report = ReportProgram {
+        node,
+        program: program.clone(),
+    };
+    let registered = match registry.registry(report, ANNOUNCE_TIMEOUT).await {
         Ok(Admission::WrongLevel { level, version }) => {
             return Err(AnnounceEnd::WrongLevel {
                 program,
@@ -217,11 +215,14 @@ async fn register(
                 install: version,
             });
         }
-        // A registry that does not know the request has the first level.
-        Ok(Admission::Admitted)
-        | Err(GroupError::Refused(_) | GroupError::Forbidden | GroupError::Protocol { .. }) => {
-            let registered = registry.register(node, address, groups, services, ANNOUNCE_TIMEOUT);
-            registered.await
+        Ok(Admission::Admitted) => {
+            let request = RegisterNode {
+                node,
+                address: member.address.clone(),
+                groups: member.groups.clone(),
+                services: member.services.clone(),
+            };
+            registry.registry(request, ANNOUNCE_TIMEOUT).await
         }
         Err(error) => Err(error),
     };
@@ -246,27 +247,23 @@ async fn heartbeat(
     condition: Condition,
     extra: HeartbeatExtra,
 ) -> Result<(), GroupError> {
-    let Condition {
-        leads,
-        services,
-        paces,
-        has_damage,
-    } = condition;
-    registry
-        .heartbeat(node, leads, services, ANNOUNCE_TIMEOUT)
-        .await?;
-    if has_damage {
-        let request = RegistryRequest::Damage {
-            reporter: Some(node),
-        };
-        let reported = registry.registry::<Vec<NodeId>>(&request, ANNOUNCE_TIMEOUT);
+    let heartbeat = Heartbeat {
+        node,
+        leads: condition.leads,
+        services: condition.services,
+    };
+    registry.heartbeat(heartbeat, ANNOUNCE_TIMEOUT).await?;
+    if condition.has_damage {
+        let reported = registry.registry(ReportDamage(node), ANNOUNCE_TIMEOUT);
         if let Err(error) = reported.await {
             tracing::debug!(%error, "damage was not reported; the next heartbeat repeats it");
         }
     }
-    if extra == HeartbeatExtra::Latencies && !paces.is_empty() {
-        // The next report replaces one that an old registry refuses or a new leader missed.
-        if let Err(error) = registry.pace(node, paces, ANNOUNCE_TIMEOUT).await {
+    let disks = condition.paces;
+    if extra == HeartbeatExtra::Latencies && !disks.is_empty() {
+        // The next report replaces one that a new leader missed.
+        let reported = registry.registry(ReportLatencies { node, disks }, ANNOUNCE_TIMEOUT);
+        if let Err(error) = reported.await {
             tracing::debug!(%error, "latencies not told");
         }
     }
@@ -275,20 +272,9 @@ async fn heartbeat(
 
 /// Reports the address of the metrics. Returns false if the next heartbeat has to repeat it.
 async fn report_metrics_address(registry: &ClusterClient, member: &Member) -> bool {
-    let address = member.metrics_address();
-    let reported = registry
-        .metrics_address(member.node, address, ANNOUNCE_TIMEOUT)
-        .await;
-    // An old registry refuses the message. It would refuse the next one, too.
-    match reported {
-        Ok(())
-        | Err(GroupError::Refused(_) | GroupError::Forbidden | GroupError::Protocol { .. }) => true,
-        Err(
-            GroupError::Unreachable { .. }
-            | GroupError::Deadline { .. }
-            | GroupError::Unauthorized { .. },
-        ) => false,
-    }
+    let (node, address) = (member.node, member.metrics_address());
+    let reported = registry.registry(ReportMetricsAddress { node, address }, ANNOUNCE_TIMEOUT);
+    matches!(reported.await, Ok(()) | Err(GroupError::Refused(_)))
 }
 
 #[cfg(test)]

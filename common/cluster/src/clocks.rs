@@ -5,12 +5,11 @@ use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use eggs_proto::clock::{ClockSample, ClockSkew};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
-use eggs_proto::{CallResult, GroupId, MessageKind, NodeId, ProcessRole, decode, encode};
+use eggs_proto::registry::{ClockReading, GetClock, ReportClock, TypedRequest};
+use eggs_proto::{GroupId, NodeId, ProcessRole};
 use eggs_rpc::clock;
-use tokio::task::JoinSet;
+use futures::future::join_all;
 
 use crate::{ClusterClient, agreed_date, routing};
 
@@ -43,17 +42,18 @@ struct TimedSample {
 impl ClusterClient {
     /// Asks all replicas of the registry about clocks. It takes at most two seconds.
     pub async fn survey_clocks(&self) -> ClockSurvey {
-        self.survey(&RegistryRequest::Clock { report: None }).await
+        self.survey(GetClock).await
     }
 
-    async fn survey(&self, request: &RegistryRequest) -> ClockSurvey {
-        let body = Bytes::from(encode(request));
-        let mut asking = JoinSet::new();
-        for target in routing::targets(&self.map(), GroupId::REGISTRY, &self.state.registry) {
-            asking.spawn(self.clone().ask_clock(target.address, body.clone()));
-        }
+    async fn survey(
+        &self,
+        request: impl TypedRequest<Reply = ClockReading> + Clone,
+    ) -> ClockSurvey {
+        let ask = |address| self.ask_clock(address, request.clone());
+        let targets = routing::targets(&self.map(), GroupId::REGISTRY, &self.state.registry);
+        let answers = join_all(targets.into_iter().map(|target| ask(target.address))).await;
         // Two addresses may lead to the same replica.
-        let answers = asking.join_all().await.into_iter().flatten();
+        let answers = answers.into_iter().flatten();
         let answers: BTreeMap<_, _> = answers.map(|timed| (timed.sample.node, timed)).collect();
         let mut survey = ClockSurvey::default();
         for mut timed in answers.into_values() {
@@ -65,13 +65,14 @@ impl ClusterClient {
         survey
     }
 
-    async fn ask_clock(self, address: SocketAddr, body: Bytes) -> Option<TimedSample> {
-        let (asked, kind) = (Instant::now(), MessageKind::Registry);
-        let call = (self.rpc()).call(address, kind, ROUND_TRIP_MAX, body, Bytes::new());
-        let reply: CallResult<RegistryReply> = decode(&call.await.ok()?.body).ok()?;
-        let Ok(RegistryReply::Clock { sample, skewed }) = reply else {
-            return None;
-        };
+    async fn ask_clock(
+        &self,
+        address: SocketAddr,
+        request: impl TypedRequest<Reply = ClockReading>,
+    ) -> Option<TimedSample> {
+        let asked = Instant::now();
+        let reading = self.ask_replica(address, request, ROUND_TRIP_MAX);
+        let ClockReading { sample, skewed } = reading.await?;
         // A process that was paused finds the answer after the time-out.
         let round_trip = asked.elapsed();
         (round_trip <= ROUND_TRIP_MAX).then(|| TimedSample {
@@ -86,8 +87,8 @@ impl ClusterClient {
 pub(crate) async fn keep_date(registry: &ClusterClient, node: NodeId) -> Infallible {
     let mut reported = None;
     loop {
-        let report = Some((node, reported));
-        let survey = registry.survey(&RegistryRequest::Clock { report }).await;
+        let (skew, was_correct) = (reported, reported.is_none());
+        let survey = registry.survey(ReportClock { node, skew }).await;
         if let Some(step) = agreed_date(&survey.samples).and_then(clock::adopt) {
             tracing::warn!(%step, "the date of the cluster has jumped; see `eggscli clock status`");
         }
@@ -106,7 +107,7 @@ pub(crate) async fn keep_date(registry: &ClusterClient, node: NodeId) -> Infalli
         let may_skip = node.role() != ProcessRole::Registry
             && clock::agreed_date().is_some()
             && reported.is_none()
-            && report == Some((node, None));
+            && was_correct;
         loop {
             registry.state.date.pause(period).await;
             let is_confirmed = registry.state.date.is_recent() && clock::skew().is_none();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ListIdentities;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{AdmissionVerdict, ClientIdentity, Epoch, IssuedIdentity};
 
@@ -52,7 +52,7 @@ impl ClusterClient {
 
     /// Fetches all client identities; for servers only.
     pub async fn identities(&self, timeout: Duration) -> Result<Vec<IssuedIdentity>, GroupError> {
-        self.registry(&RegistryRequest::Identities, timeout).await
+        self.registry(ListIdentities, timeout).await
     }
 
     /// Fetches the list, and the settings, if the cluster map has changed since the last time.

@@ -44,6 +44,7 @@ mod group_call;
 mod identities;
 mod location;
 mod map;
+pub mod moves;
 mod pacing;
 mod parents;
 mod program;
@@ -76,7 +77,6 @@ pub use location::{
 pub use map::ClusterSnapshot;
 pub use program::{SUPPORTED_LEVELS, program_version};
 pub use quota::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView, QuotaWatch};
-pub use registry::Confirmation;
 pub use replica_move::MoveProgress;
 pub use report::report_members;
 pub use retention::RetentionWatch;

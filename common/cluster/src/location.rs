@@ -11,7 +11,6 @@ use std::{fmt, fs, io};
 use eggs_proto::location::{
     ClaimVerdicts, DiskClaim, LocationClaim, LocationId, LocationVerdict, NameHolder,
 };
-use eggs_proto::registry::RegistryRequest;
 use eggs_proto::{BlockServiceId, Checksum, NodeId, ProcessRole, encode};
 
 use crate::{ClusterClient, GroupError};
@@ -151,11 +150,7 @@ impl LocationClaimer {
         }
         self.expire();
         self.claim.disks = claims;
-        let request = RegistryRequest::ClaimLocation {
-            id: registry.next_request_id(),
-            claim: self.claim.clone(),
-        };
-        match registry.registry(&request, timeout).await {
+        match registry.registry(self.claim.clone(), timeout).await {
             Ok(verdicts) => self.note(&verdicts),
             // The registration fails for the same cause, and reports it.
             Err(GroupError::Refused(_) | GroupError::Forbidden | GroupError::Protocol { .. }) => {

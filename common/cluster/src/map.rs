@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{GetMap, RegistryReply};
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, ClusterMap, Epoch, GroupId, MapPart, MostFree,
     NAMED_ENTRIES_MAX, ProcessRole, ServiceKey, ServiceState,
@@ -242,11 +242,11 @@ impl ClusterClient {
         let in_doubt = map.services.iter().filter(is_in_doubt);
         let mut left: Vec<_> = in_doubt.map(|info| info.service).collect();
         loop {
-            let request = RegistryRequest::MapPart(MapPart::Named {
+            let request = MapPart::Named {
                 nodes: std::mem::take(&mut nodes),
                 services: left.split_off(left.len().saturating_sub(NAMED_ENTRIES_MAX)),
-            });
-            map.add_part(self.ask_any_replica(&request, timeout).await?);
+            };
+            map.add_part(self.ask_any_replica(request, timeout).await?);
             if left.is_empty() {
                 self.state.map.put(map);
                 return Ok(());
@@ -264,8 +264,8 @@ impl ClusterClient {
         let cache = &self.state.map;
         let known = (base.epoch != Epoch::default()).then_some(base.epoch);
         let known_fills = (fills == FillInterest::All).then_some(base.fill_epoch);
-        let request = RegistryRequest::Map { known, known_fills };
-        let newer = match self.ask_any_replica(&request, timeout).await? {
+        let request = GetMap { known, known_fills };
+        let newer = match self.ask_any_replica(request, timeout).await? {
             RegistryReply::Unchanged => None,
             RegistryReply::Map(map) => Some(Box::pin(self.complete_map(map, timeout)).await?),
             // Each map has the version of its own content. So one that overwrites a concurrent

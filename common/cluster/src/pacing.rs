@@ -6,7 +6,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::GetRateAllowance;
 use eggs_proto::settings::RateLimits;
 use eggs_rpc::TokenBucket;
 use parking_lot::Mutex;
@@ -79,11 +79,11 @@ impl ClusterClient {
 
     async fn ask_for_share(&self, demand: RateLimits) {
         let epoch = self.map().epoch;
-        let request = RegistryRequest::RateShare {
+        let request = GetRateAllowance {
             client: self.state.client,
             demand,
         };
-        let share = Box::pin(self.registry::<RateLimits>(&request, TIMEOUT)).await;
+        let share = Box::pin(self.registry(request, TIMEOUT)).await;
         // Without an answer, the last share stays in use.
         if let (Ok(share), Some(pace)) = (share, self.state.pace.get()) {
             let is_unlimited = share.requests.is_none() && share.bytes.is_none();

@@ -1,14 +1,14 @@
 //! Finds the leader of a group, and moves its replicas step by step.
 //!
-//! The leader reports the state of its group, and [`eggs_proto::moves`] derives the next step from
+//! The leader reports the state of its group, and [`crate::moves`] derives the next step from
 //! it. So a move needs no stored progress, and any process may continue it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crate::moves::{Move, Next, next, next_to_add};
 use bytes::Bytes;
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
-use eggs_proto::moves::{Move, Next, next, next_to_add};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, NodeId, decode, encode};
 
 use crate::{ClusterClient, GroupError};

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::NodeId;
 use eggs_proto::meta::GroupMembers;
+use eggs_proto::registry::ReportMembers;
 use tokio_util::sync::CancellationToken;
 
 use crate::ClusterClient;
@@ -40,7 +41,8 @@ pub async fn report_members(
         if recent || now.is_empty() {
             continue;
         }
-        let telling = registry.members(node, now.clone(), TIMEOUT);
+        let groups = now.clone();
+        let telling = registry.registry(ReportMembers { node, groups }, TIMEOUT);
         let Some(answer) = stop.run_until_cancelled(telling).await else {
             return;
         };

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::GetSettings;
 use eggs_proto::retention::{RetentionDemand, RetentionLocks};
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{Replace, ShardQuery, ShardReply};
@@ -83,9 +83,7 @@ impl RetentionWatch {
         let settings: Arc<ClusterSettings> = if self.knows_settings() {
             self.cluster.state.settings.load_full()
         } else {
-            let fetched = self
-                .cluster
-                .registry(&RegistryRequest::Settings, SETTINGS_TIMEOUT);
+            let fetched = self.cluster.registry(GetSettings, SETTINGS_TIMEOUT);
             Arc::new(fetched.await.map_err(unknown)?)
         };
         let judge = |source| self.judge(demand, &settings.retention_locks, source, deadline);

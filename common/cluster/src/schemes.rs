@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use eggs_proto::NodeId;
-use eggs_proto::registry::{SCHEMES_MAX, SchemeInUse};
+use eggs_proto::registry::{ReplaceSchemes, ReportSchemes, SCHEMES_MAX, SchemeInUse};
 use tokio_util::sync::CancellationToken;
 
 use crate::{ClusterClient, GroupError};
@@ -81,13 +81,15 @@ async fn tell(
     untold: &mut SchemeNews,
 ) -> Result<(), GroupError> {
     if let Some(root) = &untold.root {
-        let schemes = root.iter().copied().collect();
-        registry.root_schemes(node, schemes, TIMEOUT).await?;
+        let in_use = root.iter().copied().collect();
+        let request = ReplaceSchemes(ReportSchemes { node, in_use });
+        registry.registry(request, TIMEOUT).await?;
         untold.root = None;
     }
     if !untold.used.is_empty() {
-        let schemes = untold.used.iter().copied().collect();
-        registry.schemes(node, schemes, TIMEOUT).await?;
+        let in_use = untold.used.iter().copied().collect();
+        let request = ReportSchemes { node, in_use };
+        registry.registry(request, TIMEOUT).await?;
         untold.used.clear();
     }
     Ok(())

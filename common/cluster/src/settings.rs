@@ -3,8 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_proto::Refusal;
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::GetSettings;
 use eggs_proto::settings::ClusterSettings;
 
 use crate::{ClusterClient, GroupError};
@@ -17,11 +16,8 @@ impl ClusterClient {
     }
 
     pub(crate) async fn refresh_settings(&self, timeout: Duration) -> Result<(), GroupError> {
-        match self.registry(&RegistryRequest::Settings, timeout).await {
-            Ok(settings) => self.state.settings.store(Arc::new(settings)),
-            Err(GroupError::Refused(Refusal::Unsupported)) => {} // an older registry has none
-            Err(error) => return Err(error),
-        }
+        let settings = self.registry(GetSettings, timeout).await?;
+        self.state.settings.store(Arc::new(settings));
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use eggs_proto::NodeId;
-use eggs_proto::registry::{SpaceLevel, SpaceReport};
+use eggs_proto::registry::{ReportSpace, SpaceLevel, SpaceReport};
 use tokio_util::sync::CancellationToken;
 
 use crate::ClusterClient;
@@ -35,7 +35,7 @@ pub async fn report_space(
         if is_known || report.capacity_bytes == 0 {
             continue;
         }
-        let telling = registry.space(node, report, TIMEOUT);
+        let telling = registry.registry(ReportSpace { node, report }, TIMEOUT);
         let Some(answer) = stop.run_until_cancelled(telling).await else {
             return;
         };

@@ -9,7 +9,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_cluster::{ClusterClient, Condition, GroupError, Member, announce};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{
+    GetHealth, GetMap, Heartbeat, RegistryCall, RegistryReply, RegistryRequest,
+};
+use eggs_proto::upgrade::Admission;
 use eggs_proto::{
     BlockServiceId, BlockServiceInfo, CallError, CallResult, ClusterMap, Epoch, FailureDomainId,
     GroupId, MapPart, NodeId, PAGE_DISKS_MAX, ProcessRole, ServiceState, StorageClass, Time,
@@ -60,7 +63,7 @@ impl Fake {
             Behaviour::Serve => {}
             Behaviour::ServePages(map) => {
                 return Ok(match request {
-                    RegistryRequest::MapPart(MapPart::After { node, service }) => {
+                    RegistryRequest::GetMapPart(MapPart::After { node, service }) => {
                         RegistryReply::MapChanges(map.page_after(*node, *service))
                     }
                     _ => RegistryReply::Map(map.first_page()),
@@ -68,7 +71,7 @@ impl Fake {
             }
         }
         match request {
-            RegistryRequest::Map { known, .. } => {
+            RegistryRequest::GetMap(GetMap { known, .. }) => {
                 let epoch = Epoch(self.epoch.load(Ordering::SeqCst));
                 Ok(if *known == Some(epoch) {
                     RegistryReply::Unchanged
@@ -80,15 +83,16 @@ impl Fake {
                     })
                 })
             }
-            RegistryRequest::RegisterNode { .. } => {
+            RegistryRequest::RegisterNode(_) => {
                 self.registered.fetch_add(1, Ordering::SeqCst);
                 Ok(RegistryReply::Done)
             }
-            RegistryRequest::Heartbeat { leads, .. } => {
+            RegistryRequest::Heartbeat(Heartbeat { leads, .. }) => {
                 assert_eq!(leads, &[GroupId::CDC]);
                 self.heartbeats.fetch_add(1, Ordering::SeqCst);
-                Ok(RegistryReply::Done)
+                Ok(RegistryReply::Heard(None))
             }
+            RegistryRequest::ReportProgram(_) => Ok(Admission::Admitted.into()),
             _ => Ok(RegistryReply::Done),
         }
     }
@@ -96,7 +100,7 @@ impl Fake {
 
 impl Handler for Fake {
     async fn handle(&self, _peer: &Peer, request: Request) -> Answer {
-        let answer = match decode(&request.body) {
+        let answer = match decode(&request.body).map(|call: RegistryCall| call.request) {
             Ok(request) => self.answer(&request),
             Err(_) => Err(CallError::Malformed),
         };
@@ -153,8 +157,10 @@ async fn hints_are_followed_past_dead_processes_and_the_leader_is_remembered() {
     for _ in 0..CLIENTS {
         let cluster = client(addresses.clone());
         for _ in 0..2 {
-            let done = cluster.registry::<()>(&RegistryRequest::Health, LONG).await;
-            assert_eq!(done, Ok(()));
+            let done = cluster
+                .registry(RegistryRequest::GetHealth(GetHealth), LONG)
+                .await;
+            assert_eq!(done, Ok(RegistryReply::Done));
         }
     }
     let asked = followers.iter().map(|one| one.asked.load(Ordering::SeqCst));

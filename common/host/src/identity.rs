@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use eggs_cluster::Confirmation;
-use eggs_proto::registry::Succession;
-use eggs_proto::{NodeId, Time};
+use eggs_cluster::GroupError;
+use eggs_proto::registry::{ClaimName, ConfirmName, NameSuccessor, Succession};
+use eggs_proto::{NodeId, Refusal, Time};
 use eggs_raft::lost_store;
 
 use crate::error::remedy;
@@ -69,10 +69,11 @@ impl ReplicaHost {
             return Ok(());
         }
         let (node, incarnation) = (self.identity.node, self.identity.incarnation);
-        match self.cluster.confirm(node, incarnation, ERA_TIMEOUT).await {
-            Ok(Confirmation::Replaced) => Err(HostError::NameTaken(node)),
+        let request = ConfirmName(ClaimName { node, incarnation });
+        match self.cluster.registry(request, ERA_TIMEOUT).await {
+            Err(GroupError::Refused(Refusal::Exists)) => Err(HostError::NameTaken(node)),
             // Replicas also have to start without a registry. The process asks again later.
-            Ok(Confirmation::Acts | Confirmation::Unknown) | Err(_) => Ok(()),
+            Ok(()) | Err(_) => Ok(()),
         }
     }
 
@@ -159,13 +160,20 @@ impl ReplicaHost {
         let begin = Instant::now();
         let mut told = String::new();
         while begin.elapsed() < SUCCESSION_TIMEOUT {
-            let why = match self.cluster.succeed(old, about, TIMEOUT).await {
-                Ok(Some(Succession::Named { node, places })) => {
+            let request = NameSuccessor {
+                node: old,
+                was: about.0,
+                incarnation: about.1,
+            };
+            let why = match self.cluster.registry(request, TIMEOUT).await {
+                Ok(Succession::Named { node, places }) => {
                     tracing::warn!(lost = %old, %node, "the replicas of this process are lost: it gives up its name and is rebuilt under a new one");
                     return self.act_as((node, places));
                 }
-                Ok(Some(Succession::Waits(wait))) => wait.to_string(),
-                Ok(None) => return Err(HostError::NameTaken(old)),
+                Ok(Succession::Waits(wait)) => wait.to_string(),
+                Err(GroupError::Refused(Refusal::Exists | Refusal::NotFound)) => {
+                    return Err(HostError::NameTaken(old));
+                }
                 Err(error) => error.to_string(),
             };
             if why != told {

@@ -2,7 +2,7 @@
 //!
 //! The process has a new identity. It joins each group in which an earlier identity still votes,
 //! and then removes that identity. The leader of each group reports the group's state, and
-//! [`eggs_proto::moves`] derives the next step from it. So a restart needs no stored progress, and
+//! [`eggs_cluster::moves`] derives the next step from it. So a restart needs no stored progress, and
 //! an operator may intervene at any time.
 //!
 //! The leader checks each step. It makes the replica a voter only when the replica has nearly the
@@ -12,9 +12,10 @@
 
 use std::time::{Duration, Instant};
 
-use eggs_cluster::{ClusterClient, MoveProgress};
-use eggs_proto::moves::Move;
-use eggs_proto::{GroupId, NodeId};
+use eggs_cluster::moves::Move;
+use eggs_cluster::{ClusterClient, GroupError, MoveProgress};
+use eggs_proto::registry::RetireNode;
+use eggs_proto::{GroupId, NodeId, Refusal};
 use futures::StreamExt as _;
 use futures::stream;
 
@@ -115,9 +116,9 @@ impl Rebuild {
     /// Removes the earlier identities from the map. Returns true if none is left.
     async fn retire(&self) -> bool {
         for place in &self.places {
-            match self.cluster.retire(*place, TIMEOUT).await {
-                Ok(true) => {}
-                Ok(false) => return false,
+            let request = RetireNode { node: *place };
+            match self.cluster.registry(request, TIMEOUT).await {
+                Ok(()) | Err(GroupError::Refused(Refusal::NotFound)) => {}
                 Err(error) => {
                     tracing::debug!(%place, %error, "not retired yet");
                     return false;

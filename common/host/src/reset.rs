@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use eggs_cluster::{ClusterClient, GroupError};
 use eggs_durable::{WholeFile, sync_directory};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::{GetStorePosition, ReportReplicas};
 use eggs_proto::replicas::{ReplicaReport, StorePosition};
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::lost_store::STORE;
@@ -129,8 +129,8 @@ async fn last_position(
     cluster: &ClusterClient,
     node: NodeId,
 ) -> Result<Option<StorePosition>, GroupError> {
-    let request = RegistryRequest::Position { node };
-    cluster.registry(&request, TIMEOUT).await
+    let request = GetStorePosition { node };
+    cluster.registry(request, TIMEOUT).await
 }
 
 /// Reports the position and the troubles of the replicas when they change. Ends only if the store
@@ -152,11 +152,11 @@ pub(crate) async fn report_replicas(cluster: ClusterClient, replicas: Arc<Node>)
         let is_known =
             |(last, at): &(ReplicaReport, Instant)| *last == report && at.elapsed() < AGAIN;
         if !said.as_ref().is_some_and(is_known) {
-            let request = RegistryRequest::ReportReplicas {
+            let request = ReportReplicas {
                 node,
                 report: report.clone(),
             };
-            match cluster.registry(&request, TIMEOUT).await {
+            match cluster.registry(request, TIMEOUT).await {
                 Ok(()) => said = Some((report, Instant::now())),
                 Err(error) => tracing::debug!(%error, "the registry was not told of the replicas"),
             }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use crate::block::BlockRequest;
 use crate::cdc::{CdcOperation, CdcRequest};
 use crate::meta::MetaRequest;
-use crate::registry::RegistryRequest;
+use crate::registry::{RegistryCall, RegistryRequest};
 use crate::shard::{FilePlace, ShardCall, ShardChange, ShardQuery};
 use crate::{CallError, Refusal, RequestId, ShardId, decode};
 
@@ -39,9 +39,9 @@ fn is_one_of(bytes: &[u8], kinds: &[&str]) -> Option<bool> {
     Some((kind as usize) < kinds.len())
 }
 
-impl RequestMessage for RegistryRequest {
+impl RequestMessage for RegistryCall {
     fn has_known_kind(bytes: &[u8]) -> Option<bool> {
-        is_one_of(bytes, Self::KINDS)
+        is_one_of(bytes, RegistryRequest::KINDS)
     }
 }
 
@@ -119,8 +119,8 @@ mod tests {
     #[test]
     fn an_unknown_request_is_not_supported() {
         let unsupported = Some(CallError::Refused(Refusal::Unsupported));
-        let registry = RegistryRequest::Health;
-        assert_eq!(answer(&registry, RegistryRequest::KINDS.len()), unsupported);
+        let registry = [RegistryRequest::KINDS.len() as u8];
+        assert_eq!(decode_request::<RegistryCall>(&registry).err(), unsupported);
         let meta = MetaRequest::Standing;
         assert_eq!(answer(&meta, MetaRequest::KINDS.len()), unsupported);
         assert_eq!(answer(&CdcRequest::Status, 4), unsupported);
@@ -166,6 +166,6 @@ mod tests {
         for bytes in [&[][..], &[0], &[0, 0, 0], &[0, 4]] {
             assert_eq!(decode_request::<ShardCall>(bytes).err(), malformed);
         }
-        assert_eq!(decode_request::<RegistryRequest>(&[1, 1]).err(), malformed);
+        assert_eq!(decode_request::<RegistryCall>(&[1, 1]).err(), malformed);
     }
 }

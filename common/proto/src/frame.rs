@@ -24,9 +24,9 @@ pub const HEADER_BYTES: usize = 32;
 /// First bytes of every frame.
 pub const MAGIC: [u8; 4] = *b"EGG1";
 /// The protocol version that this build speaks.
-pub const PROTOCOL_VERSION: u8 = 4;
+pub const PROTOCOL_VERSION: u8 = 5;
 /// The oldest protocol version that this build understands.
-pub const PROTOCOL_VERSION_MIN: u8 = 4;
+pub const PROTOCOL_VERSION_MIN: u8 = 5;
 
 /// Kind of a message. Numbers never change, and retired ones stay in the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -40,7 +40,7 @@ pub enum MessageKind {
     Cdc = 17,
     /// [`crate::BlockRequest`], answered by [`crate::block::BlockResult`].
     Block = 18,
-    /// [`crate::RegistryRequest`], answered by `CallResult<RegistryReply>`.
+    /// [`crate::RegistryCall`], answered by `CallResult<RegistryReply>`.
     Registry = 19,
     /// [`crate::meta::MetaRequest`], answered by `CallResult<MetaReply>`.
     Meta = 20,

@@ -4,7 +4,6 @@ use crate::Refusal;
 use crate::block::BlockRequest;
 use crate::cdc::{CdcOperation, CdcRequest};
 use crate::meta::MetaRequest;
-use crate::registry::RegistryRequest;
 use crate::shard::{ShardQuery, ShardRequest};
 
 macro_rules! kinds {
@@ -33,19 +32,6 @@ kinds! {
 kinds! {
     CdcOperation:
     MakeDirectory RemoveDirectory Rename UndeleteDirectory Link SetAside
-}
-
-kinds! {
-    RegistryRequest:
-    Map Keys RegisterNode Heartbeat SetServiceState Health Claim Members Retire Space Pace Disks Succeed
-    Confirm Schemes MetricsAddress RootSchemes SetQuota Program Upgrade RaiseLevel Identities
-    IssueIdentity RevokeIdentity RenewIdentity Settings ChangeSetting Work ReportWork RateShare
-    Describe Activity
-    ReportReplicas Position
-    ClaimLocation Reviews Reviewed
-    LastKnown NoteRecovery LostProcesses
-    Data NoteData Clock Certificates ChangeCertificates
-    Dashboard MapPart Damage
 }
 
 kinds! {

@@ -4,6 +4,8 @@
 //! understood by more than one crate is defined here, once.
 
 #[macro_use]
+mod kinds;
+#[macro_use]
 mod variants;
 
 pub mod activity;
@@ -26,7 +28,6 @@ mod identity;
 mod ids;
 pub mod image;
 mod inode;
-mod kinds;
 mod level;
 mod limits;
 pub mod location;
@@ -35,7 +36,6 @@ mod map_changes;
 mod map_parts;
 mod messages;
 mod most_free;
-pub mod moves;
 mod name;
 mod ownership;
 mod page_sums;
@@ -45,7 +45,6 @@ mod refusal;
 pub mod retention;
 mod scheme;
 pub mod settings;
-pub mod sign_in;
 mod time;
 mod trace;
 pub mod upgrade;
@@ -84,7 +83,7 @@ pub use map_parts::{
 };
 pub use messages::{
     Malformed, UnexpectedReply, audit, authority, block, cdc, decode, encode, encode_after, meta,
-    recovery, registry, replicas, shard, tree,
+    recovery, registry, replicas, shard, sign_in, tree,
 };
 pub use most_free::MostFree;
 pub use name::{BadName, Name, NameHash};

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
-use eggs_cluster::{ClusterClient, Confirmation};
+use eggs_cluster::{ClusterClient, GroupError};
 use eggs_host::{HostError, ProcessIdentity, ReplicaHost};
+use eggs_proto::Refusal;
+use eggs_proto::registry::{ClaimName, ConfirmName};
 
 use crate::fault::FaultBox;
 
@@ -21,9 +23,10 @@ pub(crate) async fn confirm(host: &mut ReplicaHost) -> Result<(), HostError> {
     let (node, incarnation) = (host.identity.node, host.identity.incarnation);
     let mut complained = false;
     loop {
-        match host.cluster.claim(node, incarnation, TIMEOUT).await {
-            Ok(true) => return host.settle(Vec::new()),
-            Ok(false) => return host.replace_directory().await,
+        let request = ClaimName { node, incarnation };
+        match host.cluster.registry(request, TIMEOUT).await {
+            Ok(()) => return host.settle(Vec::new()),
+            Err(GroupError::Refused(Refusal::Exists)) => return host.replace_directory().await,
             Err(error) if !complained => {
                 complained = true;
                 tracing::info!(%node, %error, "waiting for the registry to confirm the name of this server");
@@ -41,12 +44,13 @@ pub(crate) async fn confirm_again(
     identity: ProcessIdentity,
     fault: FaultBox,
 ) {
-    let node = identity.node;
+    let (node, incarnation) = (identity.node, identity.incarnation);
+    let request = ConfirmName(ClaimName { node, incarnation });
     loop {
-        let error = match cluster.confirm(node, identity.incarnation, TIMEOUT).await {
-            Ok(Confirmation::Acts) => return,
-            Ok(Confirmation::Replaced) => HostError::NameTaken(node),
-            Ok(Confirmation::Unknown) => HostError::NameUnknown(node),
+        let error = match cluster.registry(request, TIMEOUT).await {
+            Ok(()) => return,
+            Err(GroupError::Refused(Refusal::Exists)) => HostError::NameTaken(node),
+            Err(GroupError::Refused(Refusal::NotFound)) => HostError::NameUnknown(node),
             Err(_) => {
                 tokio::time::sleep(PAUSE).await;
                 continue;

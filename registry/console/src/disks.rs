@@ -7,7 +7,7 @@ use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use eggs_client::{Client, DrainObjection, DrainPlan};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::SetServiceState;
 use eggs_proto::{BlockServiceId, ClusterMap, InodeId, ServiceState};
 use serde::{Deserialize, Serialize};
 
@@ -113,12 +113,8 @@ pub(crate) async fn change(
             ServiceState::Decommissioned
         }
     };
-    let request = RegistryRequest::SetServiceState {
-        id: client.next_request_id(),
-        service,
-        state,
-    };
-    client.registry::<()>(request).await?;
+    let request = SetServiceState { service, state };
+    client.registry(request).await?;
     tracing::info!(%service, ?state, "the state of a disk was set on the dashboard");
     Ok(Json(preview_drain(client, service).await?))
 }

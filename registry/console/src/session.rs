@@ -16,10 +16,9 @@ use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use eggs_client::Client;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{SignOut, TypedRequest, VerifyToken};
 use eggs_proto::sign_in::{
-    CodeExchange, DashboardGrant, DashboardRequest, DashboardRole, SESSION_MS, TokenHash,
-    TokenKind, token_text,
+    CodeExchange, DashboardGrant, DashboardRole, SESSION_MS, TokenHash, TokenKind, token_text,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -96,12 +95,10 @@ fn not_signed_in() -> ApiError {
 }
 
 /// Returns `None` if the leader does not know the token.
-async fn ask_leader<T: TryFrom<RegistryReply>>(
+async fn ask_leader<R: TypedRequest>(
     client: &Client,
-    request: DashboardRequest,
-) -> Result<Option<T>, ApiError> {
-    let id = client.next_request_id();
-    let request = RegistryRequest::Dashboard { id, request };
+    request: R,
+) -> Result<Option<R::Reply>, ApiError> {
     match client.registry(request).await {
         Ok(reply) => Ok(Some(reply)),
         Err(error) if error.is_not_found() => Ok(None),
@@ -111,7 +108,7 @@ async fn ask_leader<T: TryFrom<RegistryReply>>(
 
 /// Asks the leader what a token is. It precedes each change, so a visitor cannot fill the Raft log.
 async fn verify_token(client: &Client, token: TokenHash) -> Result<Option<TokenKind>, ApiError> {
-    let grant = ask_leader::<DashboardGrant>(client, DashboardRequest::Verify(token)).await?;
+    let grant = ask_leader(client, VerifyToken(token)).await?;
     Ok(grant.map(|grant| grant.kind))
 }
 
@@ -213,7 +210,7 @@ async fn exchange_code(
     let Some(TokenKind::Code(_)) = verify_token(client, exchange.code).await? else {
         return Ok(None);
     };
-    ask_leader(client, DashboardRequest::SignIn(exchange)).await
+    ask_leader(client, exchange).await
 }
 
 /// Waits until the local replica has a new session, because the browser uses it at once.
@@ -241,7 +238,7 @@ async fn end_session(console: &Console, headers: &HeaderMap) -> Result<(), ApiEr
     };
     let (client, _permit) = console.client_within(&console.sign_ins).await?;
     if let Some(TokenKind::Session(_)) = verify_token(client, token).await? {
-        ask_leader::<()>(client, DashboardRequest::SignOut(token)).await?;
+        ask_leader(client, SignOut(token)).await?;
     }
     Ok(())
 }

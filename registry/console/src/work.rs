@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Path, State};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ListWork;
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::{WorkKind, WorkStatus};
 use serde::Deserialize;
@@ -27,7 +27,7 @@ pub(crate) async fn list(
     State(console): State<Arc<Console>>,
 ) -> Result<Json<Vec<WorkStatus>>, ApiError> {
     let (client, _permit) = console.client().await?;
-    Ok(Json(client.registry(RegistryRequest::Work).await?))
+    Ok(Json(client.registry(ListWork).await?))
 }
 
 /// `POST work/KIND`: pauses, resumes or throttles one.
@@ -47,5 +47,5 @@ pub(crate) async fn change(
     };
     let (client, _permit) = console.client().await?;
     client.change_setting(change).await?;
-    Ok(Json(client.registry(RegistryRequest::Work).await?))
+    Ok(Json(client.registry(ListWork).await?))
 }

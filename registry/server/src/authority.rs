@@ -12,12 +12,11 @@ use eggs_proto::authority::{
     AuthorityReply, AuthorityRequest, CertificateChange, CertificateList, KnownCertificate,
 };
 use eggs_proto::credential::{CertificateClaims, CertificateHolder, JoinToken};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{ListCertificates, RenewIdentity, TypedRequest};
 use eggs_proto::{AdmissionVerdict, CallError, CallResult, Checksum, Refusal};
 use eggs_registry_state::{known_certificate, revocations};
 use eggs_rpc::{Credentials, Peer, clock};
 
-use crate::queries::unreadable;
 use crate::replica::Replica;
 
 /// Time between two looks at the replicated revocations.
@@ -48,9 +47,9 @@ impl AuthorityService {
     }
 
     fn copy_revocations(&self) -> CallResult<()> {
-        let revoked = self.replica.group.read_local(revocations);
+        let revoked = self.replica.read_local(revocations)?;
         let mut trust = self.credentials().current().trust().clone();
-        trust.add_revocations(&revoked.map_err(|fault| unreadable(&fault))?);
+        trust.add_revocations(&revoked);
         if let Some(date) = clock::agreed_date() {
             self.credentials().hear_date(date);
         }
@@ -98,11 +97,8 @@ impl AuthorityService {
     }
 
     fn newest_known(&self, holder: &CertificateHolder) -> CallResult<Option<KnownCertificate>> {
-        let known = self
-            .replica
-            .group
-            .read_local(|store| known_certificate(store, &holder.to_string()));
-        known.map_err(|fault| unreadable(&fault))
+        self.replica
+            .read_local(|store| known_certificate(store, &holder.to_string()))
     }
 
     async fn note_certificate(&self, claims: &CertificateClaims) -> CallResult<()> {
@@ -111,7 +107,7 @@ impl AuthorityService {
         if is_new && self.replica.group.leader().is_some() {
             // The next check-in makes up for a failure.
             let _ = self
-                .commit_change(CertificateChange::Note(claims.into()))
+                .ask_leader(CertificateChange::Note(claims.into()))
                 .await;
         }
         Ok(())
@@ -146,10 +142,8 @@ impl AuthorityService {
             claims.serial.renewals = claims.serial.renewals.saturating_add(1);
             if let CertificateHolder::Identity(grant) = &mut claims.holder {
                 grant.identity.expires = expires;
-                let (id, identity) = (self.cluster.next_request_id(), grant.identity.clone());
-                grant.identity = self
-                    .ask_leader(&RegistryRequest::RenewIdentity { id, identity })
-                    .await?;
+                let identity = grant.identity.clone();
+                grant.identity = self.ask_leader(RenewIdentity { identity }).await?;
             }
             AuditLog::changed(peer, "renew certificate", &claims.holder.to_string());
         }
@@ -166,7 +160,7 @@ impl AuthorityService {
         attempt: u64,
         public_keys: &[Vec<u8>],
     ) -> CallResult<AuthorityReply> {
-        let list: CertificateList = self.ask_leader(&RegistryRequest::Certificates).await?;
+        let list: CertificateList = self.ask_leader(ListCertificates).await?;
         let own = self.credentials().current();
         let mut trust = own.trust().clone();
         trust.add_revocations(&list.revoked);
@@ -187,7 +181,7 @@ impl AuthorityService {
                     .map_err(|_| CallError::Malformed)?,
             );
         }
-        self.commit_change(CertificateChange::UseToken {
+        self.ask_leader(CertificateChange::UseToken {
             token: token.id,
             attempt,
         })
@@ -228,16 +222,7 @@ impl AuthorityService {
         Ok(self.news(None))
     }
 
-    async fn commit_change(&self, change: CertificateChange) -> CallResult<()> {
-        let id = self.cluster.next_request_id();
-        self.ask_leader(&RegistryRequest::ChangeCertificates { id, change })
-            .await
-    }
-
-    async fn ask_leader<T: TryFrom<RegistryReply>>(
-        &self,
-        request: &RegistryRequest,
-    ) -> CallResult<T> {
+    async fn ask_leader<R: TypedRequest>(&self, request: R) -> CallResult<R::Reply> {
         self.cluster
             .registry(request, COMMIT)
             .await

@@ -5,14 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, StoreRead};
-use eggs_proto::activity::ActivityReport;
-use eggs_proto::registry::RegistryReply;
-use eggs_proto::{InvalidArgument, NodeId, Refusal};
-use eggs_registry_state::{
-    ClusterEvent, NewEvent, RegistryCommand, RegistryOutcome, detect_events, health, is_described,
-};
+use eggs_registry_state::{ClusterEvent, NewEvent, RegistryCommand, detect_events, health};
 
-use crate::queries;
 use crate::replica::Replica;
 
 /// Time between two looks at the cluster, in observations.
@@ -57,23 +51,6 @@ pub(crate) async fn run(replica: &Arc<Replica>) {
             propose(replica, RegistryCommand::NoteActivity(activity)).await;
         }
     }
-}
-
-/// Keeps a report for the next sum.
-pub(crate) fn receive_report(
-    replica: &Replica,
-    node: NodeId,
-    report: ActivityReport,
-) -> RegistryOutcome {
-    if !report.is_within_limits() {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
-    }
-    let known = replica.group.read_local(|store| is_described(store, node));
-    if !known.map_err(|fault| queries::unreadable(&fault))? {
-        return Err(Refusal::NotFound.into());
-    }
-    replica.activity.put(node, report, Instant::now());
-    Ok(RegistryReply::Done)
 }
 
 /// Logs a command of an operator that has succeeded. If the leader fails just now, only the audit

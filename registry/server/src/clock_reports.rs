@@ -1,4 +1,4 @@
-//! Answers questions about the clock, and remembers which processes report a wrong one.
+//! Remembers which processes report a wrong clock.
 //!
 //! A process with a wrong clock reports to every replica once a second, so the reports need no
 //! replication.
@@ -6,15 +6,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use eggs_machine::LogClock;
 use eggs_proto::NodeId;
-use eggs_proto::clock::{ClockSample, ClockSkew};
-use eggs_proto::registry::RegistryReply;
-use eggs_registry_state::RegistryOutcome;
+use eggs_proto::clock::ClockSkew;
 use parking_lot::Mutex;
-
-use crate::queries::unreadable;
-use crate::replica::Replica;
 
 /// How long a report counts.
 const REPORT_LIFETIME: Duration = Duration::from_secs(10);
@@ -26,7 +20,7 @@ const REPORTS_MAX: usize = 4096;
 pub(crate) struct ClockReports(Mutex<BTreeMap<NodeId, (ClockSkew, Instant)>>);
 
 impl ClockReports {
-    fn note(&self, node: NodeId, skew: Option<ClockSkew>, now: Instant) {
+    pub(crate) fn note(&self, node: NodeId, skew: Option<ClockSkew>, now: Instant) {
         let mut reports = self.0.lock();
         reports.remove(&node);
         if let Some(skew) = skew.filter(|_| reports.len() < REPORTS_MAX) {
@@ -43,33 +37,6 @@ impl ClockReports {
             .map(|(node, (skew, _))| (*node, *skew))
             .collect()
     }
-}
-
-/// Notes a report, and answers with the clock of this replica.
-pub(crate) fn answer(
-    replica: &Replica,
-    report: Option<(NodeId, Option<ClockSkew>)>,
-) -> RegistryOutcome {
-    let skewed = match report {
-        Some((node, skew)) => {
-            replica.clocks.note(node, skew, Instant::now());
-            Vec::new()
-        }
-        None => replica.clocks.skewed(Instant::now()),
-    };
-    let voters = replica.group.members().voters;
-    // A replica that joins does not know yet how many make a majority.
-    if !voters.contains(&replica.node) {
-        return Err(eggs_proto::CallError::Unavailable("not a voter".into()));
-    }
-    let logged = replica.group.read_local(LogClock::read);
-    let sample = ClockSample {
-        node: replica.node,
-        wall: eggs_rpc::clock::wall(),
-        recorded: logged.map_err(|fault| unreadable(&fault))?.now,
-        voters: u32::try_from(voters.len()).unwrap_or(u32::MAX),
-    };
-    Ok(RegistryReply::Clock { sample, skewed })
 }
 
 #[cfg(test)]

@@ -5,8 +5,7 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::NodeId;
-use eggs_proto::registry::DiskPace;
-use eggs_registry_state::LatencyReport;
+use eggs_proto::registry::{DiskPace, ReportLatencies};
 use parking_lot::Mutex;
 
 /// Most disks in one command, well within a log entry. The others follow in the next command.
@@ -23,7 +22,7 @@ impl PendingLatencies {
     }
 
     /// Takes waiting reports, up to the size of one command.
-    pub(crate) fn take(&self) -> Vec<LatencyReport> {
+    pub(crate) fn take(&self) -> Vec<ReportLatencies> {
         let mut waiting = self.0.lock();
         let (mut taken, mut weight) = (Vec::new(), 0);
         while weight < DISKS_MAX {
@@ -31,7 +30,7 @@ impl PendingLatencies {
                 break;
             };
             weight += 1 + disks.len();
-            taken.push(LatencyReport { node, disks });
+            taken.push(ReportLatencies { node, disks });
         }
         taken
     }

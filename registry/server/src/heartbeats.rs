@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use eggs_proto::NodeId;
-use eggs_registry_state::Beat;
+use eggs_proto::registry::Heartbeat;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -21,14 +21,14 @@ pub(crate) struct PendingHeartbeats {
 
 #[derive(Debug, Default)]
 struct HeartbeatBuffer {
-    waiting: BTreeMap<NodeId, Beat>,
+    waiting: BTreeMap<NodeId, Heartbeat>,
     /// The last heartbeat of each process, to recognize changes.
-    last_sent: BTreeMap<NodeId, Beat>,
+    last_sent: BTreeMap<NodeId, Heartbeat>,
 }
 
 impl PendingHeartbeats {
     /// Stores the heartbeat of a registered process.
-    pub(crate) fn put(&self, beat: Beat) {
+    pub(crate) fn put(&self, beat: Heartbeat) {
         let mut buffer = self.buffer.lock();
         let has_changed = buffer
             .last_sent
@@ -49,7 +49,7 @@ impl PendingHeartbeats {
 
     /// Takes the waiting heartbeats, in batches for one observation each. Returns at least one
     /// batch, which may be empty.
-    pub(crate) fn take(&self) -> Vec<Vec<Beat>> {
+    pub(crate) fn take(&self) -> Vec<Vec<Heartbeat>> {
         let waiting = std::mem::take(&mut self.buffer.lock().waiting);
         let mut portions = vec![Vec::new()];
         let mut weight = 0;
@@ -68,7 +68,7 @@ impl PendingHeartbeats {
     }
 
     /// Returns heartbeats that were not proposed. Newer ones take precedence.
-    pub(crate) fn give_back(&self, beats: Vec<Beat>) {
+    pub(crate) fn give_back(&self, beats: Vec<Heartbeat>) {
         let mut buffer = self.buffer.lock();
         for beat in beats {
             buffer.waiting.entry(beat.node).or_insert(beat);
@@ -82,7 +82,7 @@ impl PendingHeartbeats {
 }
 
 /// Returns true if a heartbeat contains a change that clients act upon.
-fn is_change(last_sent: &Beat, new: &Beat) -> bool {
+fn is_change(last_sent: &Heartbeat, new: &Heartbeat) -> bool {
     if last_sent.leads != new.leads || last_sent.services.len() != new.services.len() {
         return true;
     }
@@ -105,8 +105,8 @@ mod tests {
     use eggs_proto::registry::ServiceReport;
     use eggs_proto::{BlockServiceId, GroupId, ProcessRole};
 
-    fn beat(index: u32, available_bytes: u64) -> Beat {
-        Beat {
+    fn beat(index: u32, available_bytes: u64) -> Heartbeat {
+        Heartbeat {
             node: NodeId::new(ProcessRole::Blocks, index),
             leads: vec![],
             services: vec![ServiceReport {

@@ -16,9 +16,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use eggs_cluster::GroupError;
 use eggs_host::{HostError, ReplicaHost};
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};
-use eggs_proto::{CallResult, MessageKind, decode, encode};
+use eggs_proto::registry::ClaimName;
+use eggs_proto::{CallResult, MessageKind, Refusal, decode, encode};
 use eggs_rpc::Client;
 use futures::future::join_all;
 
@@ -112,13 +114,11 @@ enum ClaimResult {
 
 /// Claims the name at the registry.
 async fn claim(host: &ReplicaHost) -> ClaimResult {
-    let identity = &host.identity;
-    let asked = host
-        .cluster
-        .claim(identity.node, identity.incarnation, CLAIM_TIMEOUT);
-    match asked.await {
-        Ok(true) => ClaimResult::Yes,
-        Ok(false) => ClaimResult::No,
+    let (node, incarnation) = (host.identity.node, host.identity.incarnation);
+    let request = ClaimName { node, incarnation };
+    match host.cluster.registry(request, CLAIM_TIMEOUT).await {
+        Ok(()) => ClaimResult::Yes,
+        Err(GroupError::Refused(Refusal::Exists)) => ClaimResult::No,
         Err(_) => ClaimResult::Unknown,
     }
 }

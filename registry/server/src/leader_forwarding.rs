@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 
 use bytes::Bytes;
 use eggs_proto::{CallError, MessageKind, NodeId, ProcessRole};
-use eggs_registry_state::RegistryOutcome;
 use eggs_rpc::{Client, Peer, Reply, Request};
 
 /// Name under which replicas open connections for forwarding.
@@ -35,18 +34,18 @@ impl LeaderForwarder {
         Self { rpc, members }
     }
 
-    /// Forwards the request if `outcome` names another leader. Returns `None` if there is none to
+    /// Forwards the request if `error` names another leader. Returns `None` if there is none to
     /// ask. The caller has already checked the permissions of the connection.
     pub(crate) async fn ask_leader(
         &self,
         peer: &Peer,
-        outcome: &RegistryOutcome,
+        error: &CallError,
         request: &Request,
         known: impl FnOnce(NodeId) -> Option<SocketAddr>,
     ) -> Option<Reply> {
-        let Err(CallError::NotLeader {
+        let CallError::NotLeader {
             leader: Some(leader),
-        }) = outcome
+        } = error
         else {
             return None;
         };

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use eggs_proto::registry::GetRateAllowance;
 use eggs_proto::settings::RateLimits;
 use parking_lot::Mutex;
 
@@ -23,8 +24,9 @@ impl RateShares {
     /// Notes the demand of a client, and returns how much it may use.
     pub(crate) fn share(
         &self,
-        (identity, limits): (&str, RateLimits),
-        (client, demand): (u64, RateLimits),
+        identity: &str,
+        limits: RateLimits,
+        GetRateAllowance { client, demand }: GetRateAllowance,
         now: Instant,
     ) -> RateLimits {
         let mut all = self.0.lock();
@@ -72,8 +74,12 @@ mod tests {
         };
         let ask = |identity, client, demand, now| {
             shares.share(
-                (identity, requests(Some(1000))),
-                (client, requests(demand)),
+                identity,
+                requests(Some(1000)),
+                GetRateAllowance {
+                    client,
+                    demand: requests(demand),
+                },
                 now,
             )
         };

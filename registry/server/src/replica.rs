@@ -6,11 +6,15 @@ use std::time::{Duration, Instant};
 
 use eggs_host::not_proposed;
 use eggs_machine::{Command, Fault, StoreRead};
-use eggs_proto::registry::SpaceLevel;
+use eggs_proto::registry::{ServiceReport, SpaceLevel};
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::{CallError, Epoch, NodeId, Refusal, RequestId, decode, encode};
+use eggs_proto::sign_in::{DashboardGrant, TokenHash};
+use eggs_proto::{CallError, CallResult, Epoch, NodeId, Refusal, RequestId, decode, encode};
 use eggs_raft::Group;
-use eggs_registry_state::{ClusterView, RegistryCommand, RegistryOutcome, SlowRules, address_of};
+use eggs_registry_state::{
+    ClusterView, RegistryCommand, RegistryOutcome, SlowRules, address_of, dashboard_grant,
+    is_registered, map_version,
+};
 use parking_lot::Mutex;
 
 use crate::activity_reports::ActivityReports;
@@ -19,7 +23,7 @@ use crate::config::UnknownProcess;
 use crate::damage_reporters::DamageReporters;
 use crate::disk_latencies::PendingLatencies;
 use crate::heartbeats::PendingHeartbeats;
-use crate::map_requests::RecentReplies;
+use crate::map_replies::RecentReplies;
 use crate::rate_shares::RateShares;
 use crate::staleness::StateAge;
 use crate::view_cache::ViewCache;
@@ -83,14 +87,9 @@ impl Replica {
             body: encode(command),
         };
         let reply = self.group.propose(command, deadline).await;
-        match reply.map_err(not_proposed) {
-            Ok(reply) => decode(&reply).unwrap_or(Err(CallError::Malformed)),
-            Err(error) => Err(error),
-        }
+        decode(&reply.map_err(not_proposed)?).unwrap_or(Err(CallError::Malformed))
     }
-}
 
-impl Replica {
     /// Returns true if a command would add a process. Only such commands make the state grow, so a
     /// full disk refuses them. A retry of a successful command passes, because its process is
     /// known.
@@ -98,9 +97,56 @@ impl Replica {
         let Some(node) = command.may_add_process() else {
             return Ok(false);
         };
-        let known = self.group.read_local(|store| address_of(store, node));
-        known
-            .map(|known| known.is_none())
-            .map_err(|fault| crate::queries::unreadable(&fault))
+        Ok(self.read_local(|store| address_of(store, node))?.is_none())
     }
+
+    /// Reads the state that this replica has applied. It needs no leader, and may be stale.
+    pub(crate) fn read_local<T>(
+        &self,
+        read: impl FnOnce(&dyn StoreRead) -> Result<T, Fault>,
+    ) -> CallResult<T> {
+        self.group.read_local(read).map_err(unreadable)
+    }
+
+    /// Returns the settings, from the cache unless the epoch has changed.
+    pub(crate) fn read_settings(
+        &self,
+        store: &dyn StoreRead,
+    ) -> Result<Arc<ClusterSettings>, Fault> {
+        let (epoch, _) = map_version(store)?;
+        let mut cached = self.settings.lock().clone();
+        if cached.0 != epoch {
+            cached = (epoch, eggs_registry_state::settings(store)?.into());
+            *self.settings.lock() = cached.clone();
+        }
+        Ok(cached.1)
+    }
+
+    /// Fails with `NotLeader` on a follower.
+    pub(crate) fn require_leader(&self) -> CallResult<()> {
+        if self.group.is_leader() {
+            return Ok(());
+        }
+        let leader = self.group.leader().filter(|leader| *leader != self.node);
+        Err(CallError::NotLeader { leader })
+    }
+
+    /// The leader keeps reports in memory, but only those of registered processes and disks.
+    pub(crate) fn accept_reporter(&self, node: NodeId, disks: &[ServiceReport]) -> CallResult<()> {
+        self.require_leader()?;
+        let is_known = self.read_local(|store| is_registered(store, node, disks))?;
+        is_known.then_some(()).ok_or(Refusal::NotFound.into())
+    }
+
+    /// What a dashboard token grants in the state that this replica has applied.
+    pub(crate) fn applied_grant(&self, token: TokenHash) -> Option<DashboardGrant> {
+        let grant = self.read_local(|store| dashboard_grant(store, token, eggs_rpc::clock::date()));
+        grant.ok().flatten()
+    }
+}
+
+/// Logs that this replica cannot read its state, and returns the error for the caller.
+pub(crate) fn unreadable(fault: Fault) -> CallError {
+    tracing::error!(%fault, "the registry's state cannot be read");
+    CallError::Unavailable("the state of this replica cannot be read".into())
 }

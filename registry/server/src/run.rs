@@ -21,7 +21,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::authority::AuthorityService;
-use crate::dashboard_access::applied_grant;
 use crate::disk_latencies::PendingLatencies;
 use crate::handler::{RegistryHandler, standing};
 use crate::heartbeats::PendingHeartbeats;
@@ -273,7 +272,7 @@ fn console(config: &Config, replica: &Arc<Replica>) -> Arc<Console> {
     let client = ClientConfig::new(registry, config.credentials.clone(), "dashboard");
     // A running job keeps the console, but must not keep the store open.
     let replica = Arc::downgrade(replica);
-    let lookup = move |token| applied_grant(&*replica.upgrade()?, token);
+    let lookup = move |token| replica.upgrade()?.applied_grant(token);
     Console::new(Box::new(lookup), client)
 }
 

@@ -14,8 +14,7 @@ use eggs_proto::CallError;
 use eggs_registry_state::{ClusterView, map_version};
 use parking_lot::Mutex;
 
-use crate::queries::unreadable;
-use crate::replica::Replica;
+use crate::replica::{Replica, unreadable};
 
 /// A cluster that is not small uses each view for so long.
 const KEPT: Duration = Duration::from_secs(1);
@@ -61,6 +60,6 @@ impl Replica {
         let read = read
             .await
             .map_err(|_| CallError::Unavailable("stopping".into()))?;
-        read.map_err(|fault| unreadable(&fault))
+        read.map_err(unreadable)
     }
 }

@@ -45,7 +45,7 @@ mod transaction;
 mod view;
 
 pub use activity::{ClusterActivity, LISTED_CLIENTS_MAX};
-pub use command::{Beat, LatencyReport, Observation, Registration, RegistryCommand};
+pub use command::{RegistryChange, RegistryCommand};
 pub use condition::ServiceCondition;
 pub use data::{DataView, data_status, is_news};
 pub use disk_latency::{DiskLatency, LATENCY_AGE_MS_MAX, PARDON_MS, PEERS_MIN, SlowRules};
@@ -65,9 +65,9 @@ pub use limits::{
 };
 pub use machine::{RegistryMachine, RegistryOutcome};
 pub use map_log::{map_changes, named_entries};
-pub use ops::settings;
 pub use ops::{GrantChange, dashboard_grant, metrics_tokens};
 pub use ops::{NameContender, is_granted, reviews};
+pub use ops::{Observation, settings};
 pub use ops::{certificates, known_certificate, lost_processes, revocations};
 pub use replicas::{HANDOVER_MS, ReplicaFacts, replica_report};
 pub use schemes::{ClassNeeds, SchemeNeeds};

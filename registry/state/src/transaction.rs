@@ -1,11 +1,18 @@
 //! The state while one command changes it.
 
 use eggs_machine::{ApplyContext, Fault, Store};
-use eggs_proto::{BlockServiceId, Refusal, Time};
+use eggs_proto::registry::TypedRequest;
+use eggs_proto::{BlockServiceId, NodeId, Refusal, Time};
 
 use crate::map_log::{self, MapEntries, MapEntry};
-use crate::record::ClusterRecord;
+use crate::record::{ClusterRecord, NodeRecord};
 use crate::tables;
+
+/// A request that changes the state. Each one has its file in `ops`.
+pub(crate) trait ApplyRequest: TypedRequest {
+    /// Changes the state of each replica. Depends only on the state and the request.
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<Self::Reply, CommandError>;
+}
 
 /// Why a command fails.
 #[derive(Debug)]
@@ -51,6 +58,12 @@ impl<'a> Transaction<'a> {
             changed: MapEntries::default(),
             filled: MapEntries::default(),
         })
+    }
+
+    /// Refuses with `NotFound` unless the process has registered.
+    pub(crate) fn require_node(&self, node: NodeId) -> Result<(), CommandError> {
+        let known: Option<NodeRecord> = tables::get(self.store, tables::NODES, node)?;
+        known.map(drop).ok_or(Refusal::NotFound.into())
     }
 
     /// Marks an entry of the map as changed, so that all peers fetch it.

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use eggs_client::{Client, ClientConfig, ClientError, FollowLast};
 use eggs_harness::{ClusterOptions, ExtraMount, SeededContent, TestCluster, until};
 use eggs_proto::block::{BlockReply, BlockRequest};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::GetKeys;
 use eggs_proto::shard::{ShardQuery, ShardReply, UnlinkFile};
 use eggs_proto::{Checksum, ExtentBlock, ExtentBody, Name, Time, errno};
 use eggs_rpc::{CertifiedKey, Credentials, PeerRole};
@@ -190,7 +190,7 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
     denied(thief.shard_change(dir.shard(), unlink).await, "unlink")?;
     denied(thief.cdc_status().await, "the coordinator")?;
     let keys = thief
-        .registry::<RegistryReply>(RegistryRequest::Keys {
+        .registry(GetKeys {
             services: Vec::new(),
         })
         .await;

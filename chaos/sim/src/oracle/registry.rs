@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use eggs_proto::registry::{RegisterNode, SetServiceState};
 use eggs_proto::{BlockServiceId, NodeId, ServiceState, decode};
 use eggs_registry_state::{
-    ClusterView, ELAPSED_MS_MAX, Observation, Registration, RegistryCommand, RegistryOutcome,
+    ClusterView, ELAPSED_MS_MAX, Observation, RegistryChange, RegistryCommand, RegistryOutcome,
 };
 
 use crate::coverage::label;
@@ -32,7 +33,7 @@ pub(crate) struct Heard {
 }
 
 impl Heard {
-    fn register(&mut self, registration: &Registration) {
+    fn register(&mut self, registration: &RegisterNode) {
         self.processes.insert(registration.node, 0);
         for service in &registration.services {
             let known = self.disks.get(&service.service);
@@ -98,38 +99,25 @@ impl World {
         self.coverage.hit(format!("registry: {}", label(command)));
         let heard = &mut self.oracle.heard;
         match command {
-            RegistryCommand::RegisterNode(registration) => heard.register(registration),
-            RegistryCommand::SetServiceState { service, state } => {
+            RegistryCommand::Change(RegistryChange::RegisterNode(registration)) => {
+                heard.register(registration)
+            }
+            RegistryCommand::Change(RegistryChange::SetServiceState(SetServiceState {
+                service,
+                state,
+            })) => {
                 if let Some(disk) = heard.disks.get_mut(service) {
                     disk.by_hand = *state;
                 }
             }
             // All processes see the quotas in the map.
-            RegistryCommand::SetQuota { .. } => {}
-            RegistryCommand::Claim { .. }
-            | RegistryCommand::ClaimLocation(_)
-            | RegistryCommand::NoteReview(_)
+            RegistryCommand::Change(RegistryChange::SetQuota(_)) => {}
+            RegistryCommand::Change(_)
             | RegistryCommand::NoteMembers(_)
-            | RegistryCommand::Retire { .. }
-            | RegistryCommand::NoteRecovery(_)
-            | RegistryCommand::NoteReplicas { .. }
-            | RegistryCommand::NoteSpace { .. }
-            | RegistryCommand::NoteSchemes { .. }
-            | RegistryCommand::ReplaceSchemes { .. }
-            | RegistryCommand::NoteData(_)
             | RegistryCommand::ChangeGrants(_)
-            | RegistryCommand::NoteMetricsAddress { .. }
-            | RegistryCommand::Describe { .. }
             | RegistryCommand::NoteActivity(_)
             | RegistryCommand::NoteEvents(_)
-            | RegistryCommand::NoteProgram { .. }
             | RegistryCommand::RaiseLevel { .. }
-            | RegistryCommand::NameSuccessor { .. }
-            | RegistryCommand::IssueIdentity(_)
-            | RegistryCommand::ChangeCertificates(_)
-            | RegistryCommand::RenewIdentity { .. }
-            | RegistryCommand::ChangeSetting(_)
-            | RegistryCommand::RevokeIdentity { .. }
             | RegistryCommand::NoteLatencies { .. } => {
                 self.violate(|| "nobody changes members, lacks space or is timed here".into());
             }

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_proto::moves::Move;
+use eggs_cluster::moves::Move;
 use eggs_proto::{GroupId, NodeId};
 
 /// Processes that can hold replicas, with their hosts.

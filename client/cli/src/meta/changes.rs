@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
+use eggs_cluster::moves::Move;
 use eggs_proto::meta::{MetaReply, MetaRequest};
-use eggs_proto::moves::Move;
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::RetireNode;
 use eggs_proto::{CallError, GroupId, NodeId, NodeInfo, Refusal};
 use futures::StreamExt as _;
 use futures::stream;
@@ -327,8 +327,7 @@ async fn move_all(context: &VerbContext, moves: &[Move]) -> Result<u64, VerbFail
 async fn retire(client: &Client, node: NodeId) -> Result<(), VerbFailure> {
     let begin = Instant::now();
     loop {
-        let id = client.next_request_id();
-        match client.registry(RegistryRequest::Retire { id, node }).await {
+        match client.registry(RetireNode { node }).await {
             Ok(()) | Err(ClientError::Refused(Refusal::NotFound)) => return Ok(()),
             // The registry has not heard of all groups yet.
             Err(ClientError::Refused(Refusal::NotEmpty)) if begin.elapsed() < RETIRE => {

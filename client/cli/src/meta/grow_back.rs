@@ -4,7 +4,7 @@
 use eggs_client::Client;
 use eggs_proto::NodeId;
 use eggs_proto::recovery::LostProcess;
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ListLostProcesses;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::ask::carry_out;
@@ -18,7 +18,7 @@ pub(super) async fn lost_process(
     client: &Client,
     old: NodeId,
 ) -> Result<Option<LostProcess>, VerbFailure> {
-    let lost = client.registry::<Vec<LostProcess>>(RegistryRequest::LostProcesses);
+    let lost = client.registry(ListLostProcesses);
     let lost = lost.await;
     let lost = lost.map_err(|error| VerbFailure::remote("ask", "the registry", &error))?;
     let is_old = |lost: &LostProcess| lost.node == old || lost.node.place() == old;

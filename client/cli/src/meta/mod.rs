@@ -13,7 +13,7 @@ mod spread;
 mod status;
 mod view;
 
-use eggs_proto::moves::Move;
+use eggs_cluster::moves::Move;
 
 use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use eggs_cluster::moves::Move;
 use eggs_proto::NodeId;
-use eggs_proto::moves::Move;
 
 use super::balance::NodeHosts;
 

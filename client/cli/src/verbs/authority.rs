@@ -12,7 +12,7 @@ use eggs_proto::authority::{
 use eggs_proto::credential::{
     BadHolderName, CertificateClaims, CertificateHolder, JoinToken, TOKEN_NAMES_MAX, TrustBundle,
 };
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::{ListCertificates, ListIdentities};
 use eggs_proto::{IssuedIdentity, NodeInfo, ProcessRole};
 use eggs_rpc::clock;
 use serde_json::json;
@@ -142,11 +142,8 @@ async fn finish_replacement(
             unconfirmed.push(format!("{} ({error})", info.node));
         }
     }
-    let (id, change) = (client.next_request_id(), CertificateChange::EndSessions);
-    client
-        .registry::<()>(RegistryRequest::ChangeCertificates { id, change })
-        .await
-        .map_err(not_answered)?;
+    let change = CertificateChange::EndSessions;
+    client.registry(change).await.map_err(not_answered)?;
     if !unconfirmed.is_empty() {
         let sentence = format!(
             "the previous authority has ended, except at {}; give such a process a new credential \
@@ -195,10 +192,10 @@ async fn change_authority(client: &Client, request: &AuthorityRequest) -> Result
 pub(super) async fn fetch_certificates(
     client: &Client,
 ) -> Result<Vec<(KnownCertificate, CertificateState)>, VerbFailure> {
-    let list = client.registry(RegistryRequest::Certificates).await;
+    let list = client.registry(ListCertificates).await;
     let CertificateList { mut known, revoked } = list.map_err(not_answered)?;
     let identities: Vec<IssuedIdentity> = client
-        .registry(RegistryRequest::Identities)
+        .registry(ListIdentities)
         .await
         .map_err(not_answered)?;
     let ended = identities.iter().filter(|issued| issued.is_revoked());
@@ -292,12 +289,9 @@ async fn revoke_names(
             name: name.clone(),
             now: clock::wall(),
         };
-        let request = RegistryRequest::ChangeCertificates {
-            id: client.next_request_id(),
-            change,
-        };
+        let request = change;
         client
-            .registry::<()>(request)
+            .registry(request)
             .await
             .map_err(|error| VerbFailure::remote("revoke", name, &error))?;
     }

@@ -1,10 +1,11 @@
 //! `sign-in` and `metrics-token`. This program chooses each token, and sends only its hash.
 
 use eggs_client::ClientError;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{
+    IssueMetricsToken, IssueSignInCode, ListMetricsTokens, RevokeMetricsToken,
+};
 use eggs_proto::sign_in::{
-    DashboardGrant, DashboardRequest, METRICS_TOKENS_MAX, SIGN_IN_CODE_MS, TokenHash, TokenKind,
-    token_text,
+    DashboardGrant, METRICS_TOKENS_MAX, SIGN_IN_CODE_MS, TokenHash, TokenKind, token_text,
 };
 use eggs_proto::{InvalidArgument, Refusal};
 use serde_json::json;
@@ -21,7 +22,9 @@ pub(crate) async fn print_code(
     arguments: SignInArguments,
 ) -> Result<ExitStatus, VerbFailure> {
     let code = new_token()?;
-    let grant: DashboardGrant = ask(context, DashboardRequest::IssueCode(TokenHash::of(&code)))
+    let grant: DashboardGrant = context
+        .client
+        .registry(IssueSignInCode(TokenHash::of(&code)))
         .await
         .map_err(|error| VerbFailure::remote("get", "a sign-in code", &error))?;
     let TokenKind::Code(role) = grant.kind else {
@@ -52,7 +55,7 @@ pub(crate) async fn manage_tokens(
         MetricsTokenVerb::Issue { name, .. } => issue_token(context, &name).await?,
         MetricsTokenVerb::List => list_tokens(context).await?,
         MetricsTokenVerb::Revoke { name, .. } => {
-            let revoked = ask::<()>(context, DashboardRequest::RevokeMetricsToken(name.clone()));
+            let revoked = context.client.registry(RevokeMetricsToken(name.clone()));
             revoked
                 .await
                 .map_err(|error| explain("revoke", &name, &error))?;
@@ -63,11 +66,11 @@ pub(crate) async fn manage_tokens(
 
 async fn issue_token(context: &VerbContext, name: &str) -> Result<(), VerbFailure> {
     let token = new_token()?;
-    let request = DashboardRequest::IssueMetricsToken {
+    let request = IssueMetricsToken {
         name: name.into(),
         token: TokenHash::of(&token),
     };
-    let issued = ask::<DashboardGrant>(context, request).await;
+    let issued = context.client.registry(request).await;
     issued.map_err(|error| explain("issue", name, &error))?;
     let mut output = VerbOutput::new();
     match context.format {
@@ -78,7 +81,9 @@ async fn issue_token(context: &VerbContext, name: &str) -> Result<(), VerbFailur
 }
 
 async fn list_tokens(context: &VerbContext) -> Result<(), VerbFailure> {
-    let all: Vec<DashboardGrant> = ask(context, DashboardRequest::MetricsTokens)
+    let all: Vec<DashboardGrant> = context
+        .client
+        .registry(ListMetricsTokens)
         .await
         .map_err(|error| VerbFailure::remote("list", "the tokens", &error))?;
     let mut rows = vec![["NAME", "ISSUED", "BY"].map(String::from).to_vec()];
@@ -116,15 +121,6 @@ fn explain(action: &str, name: &str, error: &ClientError) -> VerbFailure {
         }
         other => return VerbFailure::remote(action, format!("the token {name}"), other),
     })
-}
-
-async fn ask<T: TryFrom<RegistryReply>>(
-    context: &VerbContext,
-    request: DashboardRequest,
-) -> Result<T, ClientError> {
-    let id = context.client.next_request_id();
-    let request = RegistryRequest::Dashboard { id, request };
-    context.client.registry(request).await
 }
 
 fn new_token() -> Result<String, VerbFailure> {

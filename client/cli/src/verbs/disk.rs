@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::registry::{DiskCondition, Latency, RegistryRequest};
+use eggs_proto::registry::{DiskCondition, Latency, SetServiceState};
 use eggs_proto::{BlockServiceId, BlockServiceInfo, ClusterMap, ServiceState};
 use serde_json::{Value, json};
 
@@ -135,11 +135,7 @@ pub(crate) async fn set_state(
     service: BlockServiceId,
     state: ServiceState,
 ) -> Result<(), VerbFailure> {
-    let request = RegistryRequest::SetServiceState {
-        id: context.client.next_request_id(),
-        service,
-        state,
-    };
+    let request = SetServiceState { service, state };
     let failed = |error| VerbFailure::remote("set the state of", format!("disk {service}"), &error);
     context.client.registry(request).await.map_err(failed)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ListWork;
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::{WorkKind, WorkStatus};
 use eggs_proto::{
@@ -73,7 +73,7 @@ pub(crate) async fn run(context: &VerbContext, verb: GcVerb) -> Result<ExitStatu
 }
 
 async fn all_work(client: &Client) -> Result<Vec<WorkStatus>, VerbFailure> {
-    let all = client.registry(RegistryRequest::Work).await;
+    let all = client.registry(ListWork).await;
     all.map_err(|error| VerbFailure::remote("ask", "the registry", &error))
 }
 

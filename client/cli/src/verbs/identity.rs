@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use eggs_client::{Client, ClientError, FollowLast};
 use eggs_proto::authority::CertificateChange;
 use eggs_proto::credential::{CertificateHolder, IdentityGrant};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::{GetSettings, IssueIdentity, ListIdentities, RevokeIdentity};
 use eggs_proto::settings::{ClusterSettings, RateLimits, SettingChange};
 use eggs_proto::{
     AccessRight, ClientIdentity, Feature, FileTime, IdentityRoot, InodeId, IssuedIdentity, Refusal,
@@ -111,12 +111,8 @@ pub(crate) async fn run(
             said(format, file, name)
         }
         IdentityVerb::Revoke { name, .. } => {
-            let id = client.next_request_id();
-            let request = RegistryRequest::RevokeIdentity {
-                id,
-                name: name.clone(),
-            };
-            match client.registry::<()>(request).await {
+            let request = RevokeIdentity { name: name.clone() };
+            match client.registry(request).await {
                 Ok(()) => Ok(ExitStatus::Fine),
                 Err(error) if error.is_not_found() => Err(unknown(name)),
                 Err(error) => Err(remote("revoke", name, &error)),
@@ -153,7 +149,7 @@ async fn limit(
 }
 
 pub(crate) async fn settings(client: &Client) -> Result<ClusterSettings, VerbFailure> {
-    let settings = client.registry(RegistryRequest::Settings).await;
+    let settings = client.registry(GetSettings).await;
     settings.map_err(|error| VerbFailure::remote("read", "the settings", &error))
 }
 
@@ -206,7 +202,7 @@ fn unknown(name: &str) -> VerbFailure {
 }
 
 async fn all(client: &Client) -> Result<Vec<IssuedIdentity>, VerbFailure> {
-    let all = client.registry(RegistryRequest::Identities).await;
+    let all = client.registry(ListIdentities).await;
     let mut all: Vec<IssuedIdentity> =
         all.map_err(|error| VerbFailure::remote("list", "the identities", &error))?;
     all.sort_by(|a, b| a.identity.name.cmp(&b.identity.name));
@@ -267,8 +263,7 @@ async fn issue(
         return Err(VerbFailure::local("write", file.display(), &error));
     }
     let name = identity.name.clone();
-    let id = client.next_request_id();
-    let request = RegistryRequest::IssueIdentity { id, identity };
+    let request = IssueIdentity { identity };
     let identity: ClientIdentity = client
         .registry(request)
         .await
@@ -284,13 +279,8 @@ async fn issue(
         .current()
         .issue(holder)?;
     // A replacement of the authority must also wait for a credential that was never used.
-    let (id, change) = (
-        client.next_request_id(),
-        CertificateChange::Note(credential.claims().into()),
-    );
-    let noted = client
-        .registry::<()>(RegistryRequest::ChangeCertificates { id, change })
-        .await;
+    let change = CertificateChange::Note(credential.claims().into());
+    let noted = client.registry(change).await;
     noted.map_err(|error| remote("issue a credential of", &name, &error))?;
     credential
         .write_file(file, existing)

@@ -1,7 +1,7 @@
 //! `upgrade status|finish`: follows an upgrade of the servers, and finishes it.
 
 use eggs_client::ClientError;
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::{GetUpgradeStatus, RaiseLevel, RetireNode};
 use eggs_proto::upgrade::{ProcessVersion, UpgradeStatus, UpgradeStep};
 use eggs_proto::{FeatureLevel, LEVELS, NodeId, Refusal};
 use serde_json::{Value, json};
@@ -74,8 +74,7 @@ async fn finish(
     for node in gone {
         retire(context, *node).await?;
     }
-    let id = context.client.next_request_id();
-    let request = RegistryRequest::RaiseLevel { id, level };
+    let request = RaiseLevel { level };
     match context.client.registry(request).await {
         Ok(()) => {}
         Err(ClientError::Refused(Refusal::Unsupported)) => {
@@ -92,8 +91,7 @@ async fn finish(
 
 /// Removes a process for ever.
 async fn retire(context: &VerbContext, node: NodeId) -> Result<(), VerbFailure> {
-    let id = context.client.next_request_id();
-    let request = RegistryRequest::Retire { id, node };
+    let request = RetireNode { node };
     match context.client.registry(request).await {
         Ok(()) | Err(ClientError::Refused(Refusal::NotFound)) => Ok(()),
         Err(ClientError::Refused(Refusal::NotEmpty)) => {
@@ -106,7 +104,7 @@ async fn retire(context: &VerbContext, node: NodeId) -> Result<(), VerbFailure> 
 }
 
 async fn fetch(context: &VerbContext) -> Result<UpgradeStatus, VerbFailure> {
-    let status = context.client.registry(RegistryRequest::Upgrade).await;
+    let status = context.client.registry(GetUpgradeStatus).await;
     status.map_err(|error| VerbFailure::remote("ask", "the registry", &error))
 }
 

@@ -7,7 +7,7 @@
 
 use eggs_proto::ShardId;
 use eggs_proto::damage::{DataNews, DataStatus, DiskFacts, SHARD_EXAMPLES_MAX, ShardDamage};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::GetDataStatus;
 use eggs_proto::shard::FileStage;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
@@ -35,12 +35,12 @@ pub struct DamageCensus {
 impl Client {
     /// The damaged files that the registry knows of, and the time of the last scrub.
     pub async fn data_status(&self) -> Result<DataStatus, ClientError> {
-        self.registry(RegistryRequest::Data).await
+        self.registry(GetDataStatus).await
     }
 
     /// Sends news to the registry. It needs the cluster secret.
     pub async fn report_data(&self, news: DataNews) -> Result<(), ClientError> {
-        Ok(self.cluster().note_data(news, self.timeout()).await?)
+        self.registry(news).await
     }
 
     /// Counts the damaged files of these shards for the health report. It needs the cluster secret.

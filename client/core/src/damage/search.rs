@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use eggs_proto::damage::{DiskFacts, ExtentRisk};
 use eggs_proto::location::DiskReview;
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::ListReviews;
 use eggs_proto::shard::{FileOwners, FileStage, ShardQuery, ShardReply};
 use eggs_proto::{BlockServiceId, InodeId, LIST_ENTRIES_MAX, ShardId};
 use futures::future::try_join_all;
@@ -61,7 +61,7 @@ pub struct DamageSearch<'a> {
 impl Client {
     /// Fetches what decides whether blocks are safe.
     pub async fn disk_facts(&self) -> Result<DiskFacts, ClientError> {
-        let reviews: Vec<DiskReview> = self.registry(RegistryRequest::Reviews).await?;
+        let reviews: Vec<DiskReview> = self.registry(ListReviews).await?;
         let mut facts = DiskFacts::of(self.refresh_silences().await?);
         for review in reviews.iter().filter(|review| review.is_moved) {
             facts.add_moved_disk(review.service);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use eggs_cluster::{Deadline, QuotaDemand, QuotaVerdict};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::SetQuota;
 use eggs_proto::{
     DEPTH_MAX, InodeId, LIST_ENTRIES_MAX, QuotaCharge, QuotaLimits, QuotaUse, Refusal,
 };
@@ -27,9 +27,7 @@ impl Client {
         dir: InodeId,
         limits: Option<QuotaLimits>,
     ) -> Result<(), ClientError> {
-        let id = self.next_request_id();
-        self.registry(RegistryRequest::SetQuota { id, dir, limits })
-            .await
+        self.registry(SetQuota { dir, limits }).await
     }
 
     /// Refuses with [`Refusal::QuotaExceeded`] if a directory has no room. Shards check each file

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::cdc::CdcRequest;
-use eggs_proto::registry::{HealthReport, RegistryReply, RegistryRequest, Severity};
+use eggs_proto::registry::{
+    GetHealth, GetMap, HealthReport, RegistryCall, RegistryReply, RegistryRequest, Severity,
+};
 use eggs_proto::shard::{ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, MessageKind, NodeId, ProcessRole, decode, encode};
 use eggs_rpc::{Answer, Credentials, Handler, Peer, PeerRole, Request, Server, ServerLimits};
@@ -135,11 +137,11 @@ impl Node {
     fn registry(&self, request: &RegistryRequest) -> CallResult<RegistryReply> {
         let map = self.world.shards.map.lock().clone();
         match request {
-            RegistryRequest::Map { known, .. } if *known == Some(map.epoch) => {
+            RegistryRequest::GetMap(GetMap { known, .. }) if *known == Some(map.epoch) => {
                 Ok(RegistryReply::Unchanged)
             }
-            RegistryRequest::Map { .. } => Ok(RegistryReply::Map(map)),
-            RegistryRequest::Health => Ok(RegistryReply::Health(HealthReport {
+            RegistryRequest::GetMap(_) => Ok(RegistryReply::Map(map)),
+            RegistryRequest::GetHealth(GetHealth) => Ok(RegistryReply::Health(HealthReport {
                 severity: Severity::Ok,
                 findings: Vec::new(),
             })),
@@ -157,7 +159,9 @@ impl Handler for Node {
                 encode(&self.shard(peer.role, call).await)
             }
             MessageKind::Cdc => encode(&self.cdc(decode(&request.body).unwrap())),
-            MessageKind::Registry => encode(&self.registry(&decode(&request.body).unwrap())),
+            MessageKind::Registry => {
+                encode(&self.registry(&decode::<RegistryCall>(&request.body).unwrap().request))
+            }
             MessageKind::Block => {
                 let message = decode(&request.body).unwrap();
                 let (result, pages) = self.world.blocks.answer(message, request.payload).await;

@@ -12,6 +12,7 @@ pub mod recovery;
 pub mod registry;
 pub mod replicas;
 pub mod shard;
+pub mod sign_in;
 pub mod tree;
 
 use serde::{Serialize, de::DeserializeOwned};

@@ -1,9 +1,7 @@
 //! Messages about access to the dashboard.
 
 use eggs_proto::Time;
-use eggs_proto::sign_in::{
-    CodeExchange, DashboardGrant, DashboardRequest, DashboardRole, TokenHash, TokenKind,
-};
+use eggs_proto::sign_in::{DashboardGrant, DashboardRole, TokenKind};
 use expect_test::expect;
 
 use crate::{bytes_of, hex};
@@ -17,31 +15,7 @@ pub fn grant() -> DashboardGrant {
 }
 
 #[test]
-fn dashboard_requests_are_pinned() {
-    let (code, session) = (TokenHash([1; 32]), TokenHash([2; 32]));
-    pin!(
-        DashboardRequest[
-            IssueCode, SignIn, SignOut, Verify, IssueMetricsToken, RevokeMetricsToken, MetricsTokens,
-        ],
-        [
-            DashboardRequest::IssueCode(code),
-            DashboardRequest::SignIn(CodeExchange { code, session }),
-            DashboardRequest::SignOut(session),
-            DashboardRequest::Verify(session),
-            DashboardRequest::IssueMetricsToken { name: "x".into(), token: code },
-            DashboardRequest::RevokeMetricsToken("x".into()),
-            DashboardRequest::MetricsTokens,
-        ],
-        expect![[r#"
-            IssueCode 000101010101010101010101010101010101010101010101010101010101010101
-            SignIn 0101010101010101010101010101010101010101010101010101010101010101010202020202020202020202020202020202020202020202020202020202020202
-            SignOut 020202020202020202020202020202020202020202020202020202020202020202
-            Verify 030202020202020202020202020202020202020202020202020202020202020202
-            IssueMetricsToken 0401780101010101010101010101010101010101010101010101010101010101010101
-            RevokeMetricsToken 050178
-            MetricsTokens 06
-        "#]]
-    );
+fn token_kinds_are_pinned() {
     pin!(
         TokenKind[Code, Session, Metrics],
         [TokenKind::Code(DashboardRole::User), grant().kind, TokenKind::Metrics { name: "x".into() }],

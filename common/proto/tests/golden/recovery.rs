@@ -5,7 +5,7 @@ use eggs_proto::recovery::{
     LastKnown, LostProcess, NewGroup, ProcessSurvey, RecoveryPlan, RecoveryStep, ReplicaSurvey,
 };
 use eggs_proto::registry::HealthReport;
-use eggs_proto::{ClusterMap, GroupId, NodeId, ProcessRole, RequestId, Time};
+use eggs_proto::{ClusterMap, GroupId, NodeId, ProcessRole, Time};
 use expect_test::expect;
 
 use crate::{bytes_of, hex};
@@ -15,10 +15,6 @@ const FOUNDING: Founding = Founding {
     era: 2,
     recoveries: 3,
     tag: 4,
-};
-pub const ID: RequestId = RequestId {
-    client: 1,
-    sequence: 2,
 };
 
 pub fn plan() -> RecoveryPlan {

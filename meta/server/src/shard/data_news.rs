@@ -115,7 +115,7 @@ impl DataReporter {
             noted.notified().await;
             let all = std::mem::take(&mut *untold.lock());
             for news in all {
-                if let Err(error) = registry.note_data(news.clone(), TIMEOUT).await {
+                if let Err(error) = registry.registry(news.clone(), TIMEOUT).await {
                     tracing::debug!(%error, ?news, "the registry was not told; trying again");
                     self.put_back(news);
                 }

@@ -8,9 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use eggs_meta_server::{InitialMembership, RunningServer, ServerConfig, start_cdc, start_shard};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, EntryName};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{
+    ConfirmName, GetMap, GetSettings, ListIdentities, RegistryCall, RegistryReply, RegistryRequest,
+};
 use eggs_proto::settings::ClusterSettings;
 use eggs_proto::shard::{ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::upgrade::Admission;
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, ClusterMap, Epoch, FeatureLevel, GroupInfo, InodeId,
     IssuedIdentity, MessageKind, Name, NewAttributes, NodeId, NodeInfo, ProcessRole, Quota,
@@ -67,9 +70,10 @@ impl FakeRegistry {
 
 impl Handler for FakeRegistry {
     async fn handle(&self, peer: &Peer, request: Request) -> Answer {
-        let answer: CallResult<RegistryReply> = match decode(&request.body) {
+        let asked = decode(&request.body).map(|call: RegistryCall| call.request);
+        let answer: CallResult<RegistryReply> = match asked {
             _ if request.kind == MessageKind::Authority => Err(CallError::NotHosted),
-            Ok(RegistryRequest::Map { known, .. }) => {
+            Ok(RegistryRequest::GetMap(GetMap { known, .. })) => {
                 let mut served = self.map.lock();
                 if known == Some(served.map.epoch) {
                     served.known_to.insert(peer.address);
@@ -78,23 +82,21 @@ impl Handler for FakeRegistry {
                     Ok(RegistryReply::Map(served.map.clone()))
                 }
             }
-            Ok(RegistryRequest::Keys { .. }) => Ok(RegistryReply::Keys(Vec::new())),
-            Ok(RegistryRequest::Settings) => {
+            Ok(RegistryRequest::GetKeys(_)) => Ok(RegistryReply::Keys(Vec::new())),
+            Ok(RegistryRequest::GetSettings(GetSettings)) => {
                 Ok(RegistryReply::Settings(ClusterSettings::default()))
             }
-            Ok(RegistryRequest::Identities) => {
+            Ok(RegistryRequest::ListIdentities(ListIdentities)) => {
                 let served = self.map.lock();
                 Ok(RegistryReply::Identities(served.identities.clone()))
             }
             Ok(
-                RegistryRequest::Claim {
-                    node, incarnation, ..
-                }
-                | RegistryRequest::Confirm {
-                    node, incarnation, ..
-                },
-            ) => self.claim(node, incarnation),
-            Ok(RegistryRequest::Members { .. }) => Ok(RegistryReply::Members(Vec::new())),
+                RegistryRequest::ClaimName(claim)
+                | RegistryRequest::ConfirmName(ConfirmName(claim)),
+            ) => self.claim(claim.node, claim.incarnation),
+            Ok(RegistryRequest::ReportProgram(_)) => Ok(Admission::Admitted.into()),
+            Ok(RegistryRequest::Heartbeat(_)) => Ok(RegistryReply::Heard(None)),
+            Ok(RegistryRequest::ReportMembers(_)) => Ok(RegistryReply::Members(Vec::new())),
             Ok(_) => Ok(RegistryReply::Done),
             Err(_) => Err(CallError::Malformed),
         };

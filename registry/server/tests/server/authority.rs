@@ -4,7 +4,7 @@ use bytes::Bytes;
 use eggs_cluster::GroupError;
 use eggs_proto::authority::AuthorityRequest;
 use eggs_proto::credential::CertificateClaims;
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::GetSettings;
 use eggs_proto::{CallError, CallResult, MessageKind, Refusal, Time, decode};
 use eggs_rpc::clock;
 use eggs_rpc::test_cluster::{AUTHORITY, named};
@@ -28,13 +28,12 @@ async fn a_block_server_gets_no_keys_and_changes_nothing_of_others() {
     let thief = replicas.client_as(named("blocks99"));
     let mut allowed = Vec::new();
     for request in forbidden() {
-        if thief.registry::<RegistryReply>(&request, CALL).await != Err(GroupError::Forbidden) {
+        if thief.registry(request.clone(), CALL).await != Err(GroupError::Forbidden) {
             allowed.push(request.kind());
         }
     }
     allowed.sort_unstable();
-    let queries =
-        "Clock Data Disks Health Identities LastKnown LostProcesses Reviews Settings Upgrade Work";
+    let queries = "GetClock GetDataStatus GetHealth GetLastKnown GetSettings GetUpgradeStatus ListDisks ListIdentities ListLostProcesses ListReviews ListWork";
     assert_eq!(allowed.join(" "), queries);
     for name in ["blocks99", "gc0", "cdc0", "shard0", "client"] {
         let peer = replicas.client_as(named(name));
@@ -78,9 +77,7 @@ async fn an_expired_process_renews_its_certificate_but_a_forgotten_copy_does_not
     );
     process.refresh(CALL).await.unwrap();
     assert_eq!(copy.check_in().await, Err(Refusal::Expired.into()));
-    let refused = copy
-        .registry::<RegistryReply>(&RegistryRequest::Settings, CALL / 10)
-        .await;
+    let refused = copy.registry(GetSettings, CALL / 10).await;
     assert!(refused.is_err());
     replicas.stop().await;
 }

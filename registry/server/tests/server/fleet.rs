@@ -5,9 +5,12 @@ use std::time::{Duration, Instant};
 
 use eggs_cluster::{ClusterClient, program_version};
 use eggs_proto::activity::{ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic};
-use eggs_proto::registry::{RegistryReply, RegistryRequest, ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{
+    DescribeNode, GetMap, Heartbeat, RegisterNode, RegistryReply, ReportActivity, ReportProgram,
+    ServiceRegistration, ServiceReport, SetServiceState,
+};
 use eggs_proto::sign_in::DashboardRole;
-use eggs_proto::{BlockServiceId, NodeId, ProcessRole, RequestId, ServiceState, StorageClass};
+use eggs_proto::{BlockServiceId, NodeId, ProcessRole, ServiceState, StorageClass};
 use serde_json::Value;
 
 use crate::sign_in::start_session;
@@ -32,16 +35,37 @@ async fn add_host(client: &ClusterClient, host: u32) {
         service,
         ..registration(host, StorageClass::Hdd)
     });
-    let program = client.report_program(node, program_version(), PATIENCE);
+    let program = client.registry(
+        ReportProgram {
+            node,
+            program: program_version(),
+        },
+        PATIENCE,
+    );
     program.await.unwrap();
     let address = format!("10.20.0.{host}:7003");
-    let registered = client.register(node, address, vec![], services.collect(), PATIENCE);
+    let registered = client.registry(
+        RegisterNode {
+            node,
+            address,
+            groups: vec![],
+            services: services.collect(),
+        },
+        PATIENCE,
+    );
     registered.await.unwrap();
     let reports = bays().map(|(_, service)| ServiceReport {
         service,
         ..report(host % 10, StorageClass::Hdd)
     });
-    let beat = client.heartbeat(node, vec![], reports.collect(), PATIENCE);
+    let beat = client.heartbeat(
+        Heartbeat {
+            node,
+            leads: vec![],
+            services: reports.collect(),
+        },
+        PATIENCE,
+    );
     beat.await.unwrap();
     let device = |bay: u32| DiskDevice {
         directory: format!("/srv/eggsfs/disks/{bay}"),
@@ -49,11 +73,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
         model: "ST20000NM007D".into(),
         serial: format!("ZVT{host:02}X{bay:02}"),
     };
-    let describe = RegistryRequest::Describe {
-        id: RequestId {
-            client: 77,
-            sequence: host.into(),
-        },
+    let describe = DescribeNode {
         node,
         description: ProcessDescription {
             host: format!("store{host}"),
@@ -61,7 +81,7 @@ async fn add_host(client: &ClusterClient, host: u32) {
             disks: bays().map(|(bay, id)| (id, device(bay))).collect(),
         },
     };
-    client.registry::<()>(&describe, PATIENCE).await.unwrap();
+    client.registry(describe, PATIENCE).await.unwrap();
 }
 
 /// Reports that one client reads a mebibyte a second from a host.
@@ -83,8 +103,8 @@ async fn report_load(client: &ClusterClient, host: u32) {
         ..ActivityReport::default()
     };
     let node = NodeId::new(ProcessRole::Blocks, host);
-    let request = RegistryRequest::Activity { node, report };
-    client.registry::<()>(&request, PATIENCE).await.unwrap();
+    let request = ReportActivity { node, report };
+    client.registry(request, PATIENCE).await.unwrap();
 }
 
 async fn get(address: SocketAddr, path: &str) -> Value {
@@ -132,7 +152,13 @@ async fn a_thousand_disks_make_small_answers_that_survive_a_restart() {
         page["rows"][0].is_object()
     })
     .await;
-    let by_hand = client.set_service_state(disk(42, 7), ServiceState::NoWrite, PATIENCE);
+    let by_hand = client.registry(
+        SetServiceState {
+            service: disk(42, 7),
+            state: ServiceState::NoWrite,
+        },
+        PATIENCE,
+    );
     by_hand.await.unwrap();
     lists_lead_to_the_disk_in_trouble(address).await;
 
@@ -213,21 +239,16 @@ async fn a_change_costs_each_peer_a_few_bytes_and_fill_levels_reach_only_those_w
     }
     let changed = disk(7, 3);
     let ask = async |known, known_fills| {
-        let request = RegistryRequest::Map { known, known_fills };
-        client
-            .registry::<RegistryReply>(&request, PATIENCE)
-            .await
-            .unwrap()
+        let request = GetMap { known, known_fills };
+        client.registry(request, PATIENCE).await.unwrap()
     };
     let state = ServiceState::NoWrite;
     client.refresh(PATIENCE).await.unwrap();
-    let id = client.next_request_id();
-    let set = RegistryRequest::SetServiceState {
-        id,
+    let set = SetServiceState {
         service: changed,
         state,
     };
-    client.registry::<()>(&set, PATIENCE).await.unwrap();
+    client.registry(set, PATIENCE).await.unwrap();
     client.refresh(PATIENCE).await.unwrap();
     assert_eq!(client.map().service(changed).unwrap().state, state);
     assert_eq!(client.map().services.len(), 1020);
@@ -243,7 +264,14 @@ async fn a_change_costs_each_peer_a_few_bytes_and_fill_levels_reach_only_those_w
         filled.available_bytes = filled.capacity_bytes / 100 * percent;
         let node = NodeId::new(ProcessRole::Blocks, 7);
         client
-            .heartbeat(node, vec![], vec![filled], PATIENCE)
+            .heartbeat(
+                Heartbeat {
+                    node,
+                    leads: vec![],
+                    services: vec![filled],
+                },
+                PATIENCE,
+            )
             .await
             .unwrap();
         tokio::time::sleep(Duration::from_millis(300)).await;

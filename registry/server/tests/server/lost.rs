@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use eggs_cluster::{ClusterClient, Confirmation};
+use eggs_cluster::ClusterClient;
 use eggs_host::HostError;
 use eggs_proto::meta::{MemberStep, MetaReply, MetaRequest};
-use eggs_proto::{CallResult, GroupId, MessageKind, NodeId, ProcessRole, decode, encode};
+use eggs_proto::registry::{ClaimName, ConfirmName, RegisterNode, ReportProgram};
+use eggs_proto::{CallResult, GroupId, MessageKind, NodeId, ProcessRole, Refusal, decode, encode};
 use eggs_registry_server::{Beginning, Config, RunError};
 use eggs_rpc::{Client, ClientLimits, test_cluster};
 use tokio_util::sync::CancellationToken;
@@ -51,8 +52,10 @@ async fn bind(client: &ClusterClient, replicas: &Replicas, id: u32) {
     let label = std::fs::read(replicas.config(id).dir.join("LABEL")).unwrap();
     let label: serde_json::Value = serde_json::from_slice(&label).unwrap();
     let incarnation = label["incarnation"].as_u64().unwrap();
-    let bound = client.claim(shuckle(id), incarnation, PATIENCE).await;
-    assert!(bound.unwrap());
+    let bound = client
+        .registry(claim_name(shuckle(id), incarnation), PATIENCE)
+        .await;
+    assert_eq!(bound, Ok(()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -108,7 +111,10 @@ async fn a_replica_whose_directory_is_gone_is_refused_and_replaced() {
     // The new replica counts, so the next one may stop.
     replicas.stop_one(0).await;
     until("two of three go on", async || {
-        matches!(client.claim(shuckle(9), 1, CALL).await, Ok(true))
+        matches!(
+            client.registry(claim_name(shuckle(9), 1), CALL).await,
+            Ok(())
+        )
     })
     .await;
     replicas.stop().await;
@@ -152,8 +158,12 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
         members.push(heir);
         members.sort();
         members_become(&client, &members).await;
-        let claim = client.claim(shuckle(id), 1, PATIENCE).await;
-        assert!(!claim.unwrap(), "nobody acts under the old name again");
+        let claim = client.registry(claim_name(shuckle(id), 1), PATIENCE).await;
+        assert_eq!(
+            claim,
+            Err(Refusal::Exists.into()),
+            "nobody acts under the old name again"
+        );
         let retired = async || {
             let map = client.fetch_map(CALL).await.ok();
             map.is_some_and(|map| map.node(shuckle(id)).is_none() && map.node(heir).is_some())
@@ -168,7 +178,8 @@ async fn each_replica_in_turn_loses_its_directory_and_is_filled_under_a_new_name
         replicas.start_with(fills_empty(&replicas, id)).await;
     }
     members_become(&client, &members).await;
-    assert!(!client.claim(shuckle(1), 2, PATIENCE).await.unwrap());
+    let claim = client.registry(claim_name(shuckle(1), 2), PATIENCE).await;
+    assert_eq!(claim, Err(Refusal::Exists.into()));
     replicas.stop().await;
 }
 
@@ -211,14 +222,21 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     let mut replicas = Replicas::start(1).await;
     let client = replicas.client();
     let shard = NodeId::new(ProcessRole::Shard, 0);
-    assert!(client.claim(shard, 7, PATIENCE).await.unwrap());
+    client
+        .registry(claim_name(shard, 7), PATIENCE)
+        .await
+        .unwrap();
     assert_eq!(
-        client.confirm(shard, 7, PATIENCE).await.unwrap(),
-        Confirmation::Acts
+        client
+            .registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .await,
+        Ok(())
     );
     assert_eq!(
-        client.confirm(shard, 8, PATIENCE).await.unwrap(),
-        Confirmation::Replaced
+        client
+            .registry(ConfirmName(claim_name(shard, 8)), PATIENCE)
+            .await,
+        Err(Refusal::Exists.into())
     );
     replicas.stop_one(0).await;
     let dir = replicas.config(0).dir;
@@ -231,14 +249,30 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     // A process that does not know of it founds a new one, which refuses processes of the first.
     replicas.start_one(0).await;
     assert_eq!(
-        client.confirm(shard, 7, PATIENCE).await.unwrap(),
-        Confirmation::Unknown
+        client
+            .registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .await,
+        Err(Refusal::NotFound.into())
     );
     let address = "127.0.0.1:9".to_owned();
     let _refused_or_not = client
-        .report_program(shard, eggs_cluster::program_version(), CALL)
+        .registry(
+            ReportProgram {
+                node: shard,
+                program: eggs_cluster::program_version(),
+            },
+            CALL,
+        )
         .await;
-    let registered = client.register(shard, address.clone(), vec![], vec![], CALL);
+    let registered = client.registry(
+        RegisterNode {
+            node: shard,
+            address: address.clone(),
+            groups: vec![],
+            services: vec![],
+        },
+        CALL,
+    );
     assert!(registered.await.is_err(), "it is on the map");
     // Unless the operator declares that the new registry replaces the first.
     replicas.stop_one(0).await;
@@ -246,14 +280,30 @@ async fn a_registry_without_its_only_directory_is_not_founded_again() {
     anew.beginning = Beginning::Anew;
     replicas.start_with(anew).await;
     assert_eq!(
-        client.confirm(shard, 7, PATIENCE).await.unwrap(),
-        Confirmation::Acts
+        client
+            .registry(ConfirmName(claim_name(shard, 7)), PATIENCE)
+            .await,
+        Ok(())
     );
     client
-        .report_program(shard, eggs_cluster::program_version(), CALL)
+        .registry(
+            ReportProgram {
+                node: shard,
+                program: eggs_cluster::program_version(),
+            },
+            CALL,
+        )
         .await
         .unwrap();
-    let registered = client.register(shard, address, vec![], vec![], CALL);
+    let registered = client.registry(
+        RegisterNode {
+            node: shard,
+            address,
+            groups: vec![],
+            services: vec![],
+        },
+        CALL,
+    );
     registered.await.unwrap();
     replicas.stop().await;
 }
@@ -283,4 +333,8 @@ async fn a_registry_without_all_its_directories_is_not_founded_again() {
         }
         assert!(!replicas.config(id).dir.join("raft").exists());
     }
+}
+
+fn claim_name(node: NodeId, incarnation: u64) -> ClaimName {
+    ClaimName { node, incarnation }
 }

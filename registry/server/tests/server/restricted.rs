@@ -6,13 +6,22 @@ use std::time::{Duration, Instant};
 use eggs_cluster::GroupError;
 use eggs_proto::authority::CertificateChange;
 use eggs_proto::location::{LocationClaim, LocationId, ReviewProgress};
-use eggs_proto::registry::{RegistryReply, RegistryRequest, SpaceLevel, SpaceReport};
+use eggs_proto::registry::{
+    ClaimName, ConfirmName, DescribeNode, GetClock, GetDataStatus, GetHealth, GetKeys,
+    GetLastKnown, GetSettings, GetStorePosition, GetUpgradeStatus, Heartbeat, IssueIdentity,
+    IssueMetricsToken, IssueSignInCode, ListCertificates, ListDamageReporters, ListDisks,
+    ListIdentities, ListLostProcesses, ListMetricsTokens, ListReviews, ListWork, NameSuccessor,
+    RaiseLevel, RegisterNode, RegistryRequest, RenewIdentity, ReplaceSchemes, ReportActivity,
+    ReportClock, ReportDamage, ReportLatencies, ReportMembers, ReportMetricsAddress, ReportProgram,
+    ReportReplicas, ReportSchemes, ReportSpace, ReportWork, RetireNode, RevokeIdentity,
+    RevokeMetricsToken, SetQuota, SetServiceState, SignOut, SpaceLevel, SpaceReport, VerifyToken,
+};
 use eggs_proto::settings::SettingChange;
-use eggs_proto::sign_in::{DashboardRequest, TokenHash};
+use eggs_proto::sign_in::{CodeExchange, TokenHash};
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
     AccessRight, ClientIdentity, FeatureLevel, IdentityRoot, InodeId, InodeKind, LevelRange,
-    QuotaLimits, Refusal, RenewalRule, RequestId, ServiceState, ShardId, StorageClass, Time,
+    QuotaLimits, Refusal, RenewalRule, ServiceState, ShardId, StorageClass, Time,
 };
 use eggs_rpc::{Credentials, test_cluster};
 
@@ -20,13 +29,6 @@ use crate::support::cluster::{blocks, disk};
 use crate::support::{CALL, PATIENCE, Replicas, http};
 
 const ROOT: InodeId = InodeId::new(InodeKind::Directory, ShardId(3), 7);
-
-fn id(sequence: u64) -> RequestId {
-    RequestId {
-        client: 77,
-        sequence,
-    }
-}
 
 fn identity(renewal: RenewalRule) -> ClientIdentity {
     ClientIdentity {
@@ -47,19 +49,18 @@ fn credentials(identity: &ClientIdentity) -> Credentials {
     test_cluster::restricted(identity.clone())
 }
 
-async fn issue(replicas: &Replicas, sequence: u64, renewal: RenewalRule) -> ClientIdentity {
-    let request = RegistryRequest::IssueIdentity {
-        id: id(sequence),
+async fn issue(replicas: &Replicas, renewal: RenewalRule) -> ClientIdentity {
+    let request = IssueIdentity {
         identity: identity(renewal),
     };
     let server = replicas.client();
-    server.registry(&request, CALL).await.unwrap()
+    server.registry(request, CALL).await.unwrap()
 }
 
 /// One request of each kind that restricted clients may not send.
 pub fn forbidden() -> Vec<RegistryRequest> {
     let (member, condition) = blocks(1);
-    let node = member.node;
+    let (node, token) = (member.node, TokenHash::of("code"));
     let limits = QuotaLimits {
         bytes_max: None,
         files_max: None,
@@ -70,184 +71,185 @@ pub fn forbidden() -> Vec<RegistryRequest> {
         levels: LevelRange::SUPPORTED,
     };
     vec![
-        RegistryRequest::Keys {
+        GetKeys {
             services: Vec::new(),
-        },
-        RegistryRequest::Damage {
-            reporter: Some(node),
-        },
-        RegistryRequest::Health,
-        RegistryRequest::Clock { report: None },
-        RegistryRequest::Disks { after: None },
-        RegistryRequest::Upgrade,
-        RegistryRequest::Identities,
-        RegistryRequest::RegisterNode {
-            id: id(1),
+        }
+        .into(),
+        ReportDamage(node).into(),
+        ListDamageReporters.into(),
+        GetHealth.into(),
+        GetClock.into(),
+        ReportClock { node, skew: None }.into(),
+        ListDisks { after: None }.into(),
+        GetUpgradeStatus.into(),
+        ListIdentities.into(),
+        RegisterNode {
             node,
             address: member.address,
             groups: Vec::new(),
             services: member.services,
-        },
-        RegistryRequest::Heartbeat {
+        }
+        .into(),
+        Heartbeat {
             node,
             leads: Vec::new(),
             services: condition.services,
-        },
-        RegistryRequest::SetServiceState {
-            id: id(2),
+        }
+        .into(),
+        SetServiceState {
             service: disk(1, StorageClass::Hdd),
             state: ServiceState::Decommissioned,
-        },
-        RegistryRequest::Claim {
-            id: id(3),
+        }
+        .into(),
+        ClaimName {
             node,
             incarnation: 9,
-        },
-        RegistryRequest::Confirm {
-            id: id(4),
+        }
+        .into(),
+        ConfirmName(ClaimName {
             node,
             incarnation: 9,
-        },
-        RegistryRequest::Succeed {
-            id: id(5),
+        })
+        .into(),
+        NameSuccessor {
             node,
             was: None,
             incarnation: 9,
-        },
-        RegistryRequest::Members {
-            id: id(6),
+        }
+        .into(),
+        ReportMembers {
             node,
             groups: Vec::new(),
-        },
-        RegistryRequest::Retire { id: id(7), node },
-        RegistryRequest::Position { node },
-        RegistryRequest::ReportReplicas {
+        }
+        .into(),
+        RetireNode { node }.into(),
+        GetStorePosition { node }.into(),
+        ReportReplicas {
             node,
             report: Default::default(),
-        },
-        RegistryRequest::Space {
-            id: id(17),
+        }
+        .into(),
+        ReportSpace {
             node,
             report: SpaceReport {
                 level: SpaceLevel::Critical,
                 available_bytes: 0,
                 capacity_bytes: 0,
             },
-        },
-        RegistryRequest::Describe {
-            id: id(40),
+        }
+        .into(),
+        DescribeNode {
             node,
             description: Default::default(),
-        },
-        RegistryRequest::Activity {
+        }
+        .into(),
+        ReportActivity {
             node,
             report: Default::default(),
-        },
-        RegistryRequest::Pace {
+        }
+        .into(),
+        ReportLatencies {
             node,
             disks: Vec::new(),
-        },
-        RegistryRequest::Schemes {
-            id: id(8),
+        }
+        .into(),
+        ReportSchemes {
             node,
             in_use: Vec::new(),
-        },
-        RegistryRequest::RootSchemes {
-            id: id(9),
+        }
+        .into(),
+        ReplaceSchemes(ReportSchemes {
             node,
             in_use: Vec::new(),
-        },
-        RegistryRequest::MetricsAddress {
-            id: id(10),
+        })
+        .into(),
+        ReportMetricsAddress {
             node,
             address: None,
-        },
+        }
+        .into(),
         // Not even for its own directory.
-        RegistryRequest::SetQuota {
-            id: id(11),
+        SetQuota {
             dir: ROOT,
             limits: Some(limits),
-        },
-        RegistryRequest::Program {
-            id: id(12),
-            node,
-            program,
-        },
-        RegistryRequest::RaiseLevel {
-            id: id(13),
+        }
+        .into(),
+        ReportProgram { node, program }.into(),
+        RaiseLevel {
             level: FeatureLevel(2),
-        },
-        RegistryRequest::IssueIdentity {
-            id: id(14),
+        }
+        .into(),
+        IssueIdentity {
             identity: identity(RenewalRule::ByClient),
-        },
-        RegistryRequest::LastKnown,
-        RegistryRequest::LostProcesses,
-        RegistryRequest::Dashboard {
-            id: id(83),
-            request: DashboardRequest::IssueCode(TokenHash::of("code")),
-        },
-        RegistryRequest::NoteRecovery {
-            id: id(60),
-            plan: eggs_proto::recovery::RecoveryPlan {
-                founding: Default::default(),
-                time: eggs_proto::Time(0),
-                groups: Vec::new(),
-                lost: Vec::new(),
-            },
-        },
-        RegistryRequest::Settings,
-        RegistryRequest::Work,
-        RegistryRequest::Data,
-        RegistryRequest::NoteData {
-            id: id(74),
-            news: eggs_proto::damage::DataNews::OtherPolicy,
-        },
-        RegistryRequest::ReportWork {
+        }
+        .into(),
+        GetLastKnown.into(),
+        ListLostProcesses.into(),
+        IssueSignInCode(token).into(),
+        CodeExchange {
+            code: token,
+            session: token,
+        }
+        .into(),
+        SignOut(token).into(),
+        VerifyToken(token).into(),
+        IssueMetricsToken {
+            name: "x".into(),
+            token,
+        }
+        .into(),
+        RevokeMetricsToken("x".into()).into(),
+        ListMetricsTokens.into(),
+        eggs_proto::recovery::RecoveryPlan {
+            founding: Default::default(),
+            time: eggs_proto::Time(0),
+            groups: Vec::new(),
+            lost: Vec::new(),
+        }
+        .into(),
+        GetSettings.into(),
+        ListWork.into(),
+        GetDataStatus.into(),
+        eggs_proto::damage::DataNews::OtherPolicy.into(),
+        ReportWork {
             node,
             progress: Vec::new(),
-        },
-        RegistryRequest::ChangeSetting {
-            id: id(30),
-            change: SettingChange::Limit {
-                identity: "team-a".into(),
-                limits: Default::default(),
-            },
-        },
-        RegistryRequest::RevokeIdentity {
-            id: id(15),
+        }
+        .into(),
+        SettingChange::Limit {
+            identity: "team-a".into(),
+            limits: Default::default(),
+        }
+        .into(),
+        RevokeIdentity {
             name: "team-a".into(),
-        },
-        RegistryRequest::RenewIdentity {
-            id: id(16),
+        }
+        .into(),
+        RenewIdentity {
             identity: identity(RenewalRule::ByClient),
-        },
-        RegistryRequest::Certificates,
-        RegistryRequest::ChangeCertificates {
-            id: id(61),
-            change: CertificateChange::UseToken {
-                token: 1,
-                attempt: 1,
-            },
-        },
-        RegistryRequest::ClaimLocation {
-            id: id(50),
-            claim: LocationClaim {
-                node,
-                location: LocationId(1),
-                address: String::new(),
-                has_bound_address: false,
-                disks: Vec::new(),
-            },
-        },
-        RegistryRequest::Reviews,
-        RegistryRequest::Reviewed {
-            progress: ReviewProgress {
-                service: disk(1, StorageClass::Hdd),
-                began: eggs_proto::Epoch(1),
-                shards: Vec::new(),
-            },
-        },
+        }
+        .into(),
+        ListCertificates.into(),
+        CertificateChange::UseToken {
+            token: 1,
+            attempt: 1,
+        }
+        .into(),
+        LocationClaim {
+            node,
+            location: LocationId(1),
+            address: String::new(),
+            has_bound_address: false,
+            disks: Vec::new(),
+        }
+        .into(),
+        ListReviews.into(),
+        ReviewProgress {
+            service: disk(1, StorageClass::Hdd),
+            began: eggs_proto::Epoch(1),
+            shards: Vec::new(),
+        }
+        .into(),
     ]
 }
 
@@ -256,17 +258,16 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
     let replicas = Replicas::start(1).await;
     let server = replicas.client();
     let elsewhere = InodeId::new(InodeKind::Directory, ShardId(3), 8);
-    for (sequence, dir) in [(1, ROOT), (2, elsewhere)] {
+    for dir in [ROOT, elsewhere] {
         let limits = Some(QuotaLimits {
             bytes_max: Some(1 << 30),
             files_max: None,
             counts_old: false,
         });
-        let id = id(100 + sequence);
-        let set = RegistryRequest::SetQuota { id, dir, limits };
-        server.registry::<()>(&set, CALL).await.unwrap();
+        let set = SetQuota { dir, limits };
+        server.registry(set, CALL).await.unwrap();
     }
-    let issued = issue(&replicas, 200, RenewalRule::ByOperator).await;
+    let issued = issue(&replicas, RenewalRule::ByOperator).await;
     let thief = replicas.client_as(credentials(&issued));
     let map = thief.fetch_map(CALL).await.unwrap();
     let quotas: Vec<InodeId> = map.quotas.iter().map(|quota| quota.dir).collect();
@@ -274,9 +275,9 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
     let kinds: BTreeSet<&str> = forbidden().iter().map(RegistryRequest::kind).collect();
     let all = RegistryRequest::KINDS.iter().copied();
     let missing: Vec<&str> = all.filter(|kind| !kinds.contains(kind)).collect();
-    assert_eq!(missing, ["Map", "RateShare", "MapPart"]);
+    assert_eq!(missing, ["GetMap", "GetMapPart", "GetRateAllowance"]);
     for request in forbidden() {
-        let answer = thief.registry::<RegistryReply>(&request, CALL).await;
+        let answer = thief.registry(request.clone(), CALL).await;
         let denied = matches!(&answer, Err(GroupError::Refused(Refusal::Denied(_))));
         assert!(denied, "{request:?}: {answer:?}");
     }
@@ -292,7 +293,7 @@ async fn a_client_renews_its_credential_until_it_is_revoked() {
     let old = ClientIdentity {
         serial: 1,
         expires: eggs_rpc::clock::date().plus_ms(3_600_000),
-        ..issue(&replicas, 1, RenewalRule::ByClient).await
+        ..issue(&replicas, RenewalRule::ByClient).await
     };
     let renew = async |identity: &ClientIdentity| {
         let client = replicas.client_as(credentials(identity));
@@ -308,15 +309,10 @@ async fn a_client_renews_its_credential_until_it_is_revoked() {
     };
     assert_eq!(renew(&fixed).await, fixed);
 
-    let revoke = RegistryRequest::RevokeIdentity {
-        id: id(3),
+    let revoke = RevokeIdentity {
         name: "team-a".into(),
     };
-    replicas
-        .client()
-        .registry::<()>(&revoke, CALL)
-        .await
-        .unwrap();
+    replicas.client().registry(revoke, CALL).await.unwrap();
     for known in [&old, &new] {
         let client = replicas.client_as(credentials(known));
         let began = Instant::now();
@@ -332,8 +328,7 @@ async fn a_client_renews_its_credential_until_it_is_revoked() {
 async fn pages_tell_a_restricted_client_no_more_than_others() {
     let replicas = Replicas::start(1).await;
     let server = replicas.client();
-    let set = RegistryRequest::SetQuota {
-        id: id(1),
+    let set = SetQuota {
         dir: ROOT,
         limits: Some(QuotaLimits {
             bytes_max: Some(1 << 30),
@@ -341,8 +336,8 @@ async fn pages_tell_a_restricted_client_no_more_than_others() {
             counts_old: false,
         }),
     };
-    server.registry::<()>(&set, CALL).await.unwrap();
-    let issued = issue(&replicas, 2, RenewalRule::ByOperator).await;
+    server.registry(set, CALL).await.unwrap();
+    let issued = issue(&replicas, RenewalRule::ByOperator).await;
     let epoch = server.fetch_map(CALL).await.unwrap().epoch;
 
     let address = replicas.http(0);

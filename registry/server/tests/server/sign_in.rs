@@ -5,10 +5,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_cluster::{ClusterClient, GroupError};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{
+    IssueMetricsToken, IssueSignInCode, RegistryReply, RevokeMetricsToken, TypedRequest,
+};
 use eggs_proto::sign_in::DashboardRole::{self, Operator, User};
-use eggs_proto::sign_in::{CodeExchange, DashboardGrant, DashboardRequest, TokenHash, TokenKind};
-use eggs_proto::{MessageKind, RequestId, decode, encode};
+use eggs_proto::sign_in::{CodeExchange, TokenHash, TokenKind};
+use eggs_proto::{MessageKind, decode, encode};
 use eggs_registry_server::DashboardMode;
 use eggs_registry_state::RegistryOutcome;
 
@@ -44,25 +46,14 @@ fn client_of(replicas: &Replicas, role: DashboardRole) -> ClusterClient {
     }
 }
 
-fn with_id(request: DashboardRequest) -> RegistryRequest {
-    let id = RequestId {
-        client: 83,
-        sequence: next_number(),
-    };
-    RegistryRequest::Dashboard { id, request }
-}
-
-async fn ask(
-    client: &ClusterClient,
-    request: DashboardRequest,
-) -> Result<RegistryReply, GroupError> {
-    client.registry(&with_id(request), PATIENCE).await
+async fn ask<R: TypedRequest>(client: &ClusterClient, request: R) -> Result<R::Reply, GroupError> {
+    client.registry(request, PATIENCE).await
 }
 
 async fn issue_code(client: &ClusterClient, expected: DashboardRole) -> String {
     let code = format!("code{}", next_number());
-    let reply = ask(client, DashboardRequest::IssueCode(TokenHash::of(&code))).await;
-    let grant = DashboardGrant::try_from(reply.unwrap()).unwrap();
+    let reply = ask(client, IssueSignInCode(TokenHash::of(&code))).await;
+    let grant = reply.unwrap();
     assert_eq!(grant.kind, TokenKind::Code(expected));
     code
 }
@@ -72,7 +63,7 @@ pub async fn start_session(replicas: &Replicas, role: DashboardRole) -> String {
     let code = issue_code(&client_of(replicas, role), role).await;
     let cookie = format!("session-of-{code}");
     let (code, session) = (TokenHash::of(&code), TokenHash::of(&cookie));
-    let request = DashboardRequest::SignIn(CodeExchange { code, session });
+    let request = CodeExchange { code, session };
     ask(&replicas.client(), request).await.unwrap();
     cookie
 }
@@ -142,7 +133,7 @@ async fn a_visitor_gets_no_status(replicas: &Replicas) {
 
 async fn a_follower_lends_no_role(replicas: &Replicas, id: u32) {
     let code = TokenHash::of(&format!("direct{id}"));
-    let body = encode(&with_id(DashboardRequest::IssueCode(code))).into();
+    let body = encode(&IssueSignInCode(code).into_call(None)).into();
     let (rpc, address) = (client_of(replicas, User).rpc().clone(), replicas.peers[&id]);
     let reply = rpc.call(address, MessageKind::Registry, PATIENCE, body, Bytes::new());
     let outcome: RegistryOutcome = decode(&reply.await.unwrap().body).unwrap();
@@ -175,7 +166,7 @@ async fn a_link_works_once_and_sign_out_ends_the_session(replicas: &Replicas, id
 }
 
 async fn a_token_reads_status_until_it_is_revoked(replicas: &Replicas) {
-    let issue = DashboardRequest::IssueMetricsToken {
+    let issue = IssueMetricsToken {
         name: "prometheus".into(),
         token: TokenHash::of("token"),
     };
@@ -190,7 +181,7 @@ async fn a_token_reads_status_until_it_is_revoked(replicas: &Replicas) {
     for options in [bearer, ["-b", "eggs-session=token"]] {
         assert_eq!(curl(replicas, 0, JOBS, &options).await.0, 401);
     }
-    let revoke = DashboardRequest::RevokeMetricsToken("prometheus".into());
+    let revoke = RevokeMetricsToken("prometheus".into());
     ask(&replicas.client(), revoke).await.unwrap();
     all_answer(replicas, "/metrics", &bearer, 401).await;
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use eggs_proto::registry::{DiskPace, Latency, StateReason};
+use eggs_proto::registry::{DiskPace, GetHealth, Latency, ReportLatencies, StateReason};
 use eggs_proto::{ServiceState, StorageClass};
 use tokio_util::sync::CancellationToken;
 
@@ -45,7 +45,15 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
         loop {
             for node in &nodes {
                 let us = if node.index() == SLOW { slow_us } else { 5_000 };
-                let told = client.pace(*node, vec![pace(node.index(), us)], CALL).await;
+                let told = client
+                    .registry(
+                        ReportLatencies {
+                            node: *node,
+                            disks: vec![pace(node.index(), us)],
+                        },
+                        CALL,
+                    )
+                    .await;
                 told.unwrap();
             }
             let map = client.fetch_map(CALL).await.unwrap();
@@ -63,7 +71,7 @@ async fn a_slow_disk_loses_its_writers_and_gets_them_back() {
     let known = disks.iter().find(|disk| disk.pace.service == slow).unwrap();
     assert_eq!(known.reason, Some(StateReason::Slow));
     assert_eq!(known.pace, pace(SLOW, 900_000));
-    let findings = client.health(CALL).await.unwrap().findings;
+    let findings = client.registry(GetHealth, CALL).await.unwrap().findings;
     let finding = findings.iter().find(|f| f.code == "BLOCK_SERVICE_SLOW");
     assert!(finding.unwrap().what.contains("fd5"), "{finding:?}");
     let status = replicas

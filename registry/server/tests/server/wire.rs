@@ -1,7 +1,10 @@
 //! The wire protocol of one replica: registering, heartbeats, the map, permissions.
 
 use eggs_cluster::GroupError;
-use eggs_proto::registry::{HealthReport, RegistryRequest, Severity};
+use eggs_proto::registry::{
+    GetHealth, GetMap, HealthReport, Heartbeat, RegisterNode, ReportProgram, SetServiceState,
+    Severity,
+};
 use eggs_proto::{NodeId, ProcessRole, Refusal, ServiceState, StorageClass};
 use eggs_rpc::test_cluster;
 
@@ -22,7 +25,16 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     let client = replicas.client();
     let (member, condition) = blocks(3);
     let hdd = disk(3, StorageClass::Hdd);
-    let beat = || client.heartbeat(member.node, vec![], condition.services.clone(), CALL);
+    let beat = || {
+        client.heartbeat(
+            Heartbeat {
+                node: member.node,
+                leads: vec![],
+                services: condition.services.clone(),
+            },
+            CALL,
+        )
+    };
     let state = async || {
         let map = client.fetch_map(CALL).await.unwrap();
         map.service(hdd)
@@ -40,11 +52,25 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     assert_eq!(unknown, (Refusal::NotFound), "register first");
     let services = member.services.clone();
     client
-        .report_program(member.node, eggs_cluster::program_version(), CALL)
+        .registry(
+            ReportProgram {
+                node: member.node,
+                program: eggs_cluster::program_version(),
+            },
+            CALL,
+        )
         .await
         .unwrap();
     client
-        .register(member.node, member.address.clone(), vec![], services, CALL)
+        .registry(
+            RegisterNode {
+                node: member.node,
+                address: member.address.clone(),
+                groups: vec![],
+                services,
+            },
+            CALL,
+        )
         .await
         .unwrap();
     assert_eq!(state().await.unwrap().1, 0);
@@ -58,8 +84,8 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     assert_eq!((now, capacity), (ServiceState::Active, 8_000_000_000_000));
     assert_eq!(
         client
-            .registry::<eggs_proto::registry::RegistryReply>(
-                &eggs_proto::registry::RegistryRequest::Map {
+            .registry(
+                GetMap {
                     known: Some(epoch),
                     known_fills: None
                 },
@@ -72,7 +98,7 @@ async fn a_disk_registers_reports_falls_silent_and_comes_back() {
     );
 
     wait_for(ServiceState::Stale).await;
-    let HealthReport { severity, findings } = client.health(CALL).await.unwrap();
+    let HealthReport { severity, findings } = client.registry(GetHealth, CALL).await.unwrap();
     assert_eq!(severity, Severity::Down);
     assert!(
         findings
@@ -89,11 +115,7 @@ async fn clients_see_the_map_and_never_a_key() {
     let replicas = Replicas::start(1).await;
     let server = replicas.client();
     let (member, condition) = blocks(1);
-    let register = RegistryRequest::RegisterNode {
-        id: eggs_proto::RequestId {
-            client: 5,
-            sequence: 1,
-        },
+    let register = RegisterNode {
         node: member.node,
         address: member.address.clone(),
         groups: vec![],
@@ -101,16 +123,29 @@ async fn clients_see_the_map_and_never_a_key() {
     };
     let client = replicas.client_as(test_cluster::named("client"));
     assert_eq!(
-        refusal(client.registry::<()>(&register, CALL).await),
+        refusal(client.registry(register.clone(), CALL).await),
         Refusal::Forbidden
     );
     server
-        .report_program(member.node, eggs_cluster::program_version(), CALL)
+        .registry(
+            ReportProgram {
+                node: member.node,
+                program: eggs_cluster::program_version(),
+            },
+            CALL,
+        )
         .await
         .unwrap();
-    server.registry::<()>(&register, CALL).await.unwrap();
-    server.registry::<()>(&register, CALL).await.unwrap();
-    let beat = client.heartbeat(member.node, vec![], condition.services, CALL);
+    server.registry(register.clone(), CALL).await.unwrap();
+    server.registry(register, CALL).await.unwrap();
+    let beat = client.heartbeat(
+        Heartbeat {
+            node: member.node,
+            leads: vec![],
+            services: condition.services,
+        },
+        CALL,
+    );
     assert_eq!(refusal(beat.await), Refusal::Forbidden);
     let map = client.fetch_map(CALL).await.unwrap();
     let disks: Vec<_> = map.services.iter().map(|info| info.service).collect();
@@ -118,15 +153,33 @@ async fn clients_see_the_map_and_never_a_key() {
     assert_eq!(server.keys(&disks, CALL).await.unwrap().len(), 2);
 
     let hdd = disk(1, StorageClass::Hdd);
-    let by_client = client.set_service_state(hdd, ServiceState::NoWrite, CALL);
+    let by_client = client.registry(
+        SetServiceState {
+            service: hdd,
+            state: ServiceState::NoWrite,
+        },
+        CALL,
+    );
     assert_eq!(refusal(by_client.await), Refusal::Forbidden);
     server
-        .set_service_state(hdd, ServiceState::NoWrite, CALL)
+        .registry(
+            SetServiceState {
+                service: hdd,
+                state: ServiceState::NoWrite,
+            },
+            CALL,
+        )
         .await
         .unwrap();
     let map = client.fetch_map(CALL).await.unwrap();
     assert_eq!(map.service(hdd).unwrap().state, ServiceState::NoWrite);
-    let nonsense = server.set_service_state(hdd, ServiceState::Stale, CALL);
+    let nonsense = server.registry(
+        SetServiceState {
+            service: hdd,
+            state: ServiceState::Stale,
+        },
+        CALL,
+    );
     assert!(matches!(refusal(nonsense.await), Refusal::Invalid(_)));
     replicas.stop().await;
 }
@@ -144,11 +197,25 @@ async fn the_registry_registers_itself_and_remembers() {
     let client = replicas.client();
     let (member, _) = blocks(1);
     client
-        .report_program(member.node, eggs_cluster::program_version(), CALL)
+        .registry(
+            ReportProgram {
+                node: member.node,
+                program: eggs_cluster::program_version(),
+            },
+            CALL,
+        )
         .await
         .unwrap();
     client
-        .register(member.node, member.address, vec![], member.services, CALL)
+        .registry(
+            RegisterNode {
+                node: member.node,
+                address: member.address,
+                groups: vec![],
+                services: member.services,
+            },
+            CALL,
+        )
         .await
         .unwrap();
     let before = client.fetch_map(CALL).await.unwrap();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::change_grants::end_sessions;
 use super::issue_identity::{key_of, restore_identity};
 use crate::tables::{self, CERTIFICATES, REVOCATIONS, USED_TOKENS};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Most revoked names. Each secret file contains them all.
 const REVOKED_MAX: usize = 10_000;
@@ -42,16 +42,17 @@ impl Stored for UsedTokenRecord {
 }
 
 /// Only names and tokens that the operator has issued get here, which bounds the tables.
-pub(crate) fn change_certificates(
-    tx: &mut Transaction<'_>,
-    change: CertificateChange,
-) -> Result<(), CommandError> {
-    match change {
-        CertificateChange::RestoreIdentity(issued) => restore_identity(tx, issued),
-        CertificateChange::EndSessions => Ok(end_sessions(tx.store, |_| true)?),
-        CertificateChange::Note(new) => note_certificate(tx, new),
-        CertificateChange::Revoke { name, now } => revoke_name(tx, name, now),
-        CertificateChange::UseToken { token, attempt } => use_token(tx, Checksum(token), attempt),
+impl ApplyRequest for CertificateChange {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        match self {
+            CertificateChange::RestoreIdentity(issued) => restore_identity(tx, issued),
+            CertificateChange::EndSessions => Ok(end_sessions(tx.store, |_| true)?),
+            CertificateChange::Note(new) => note_certificate(tx, new),
+            CertificateChange::Revoke { name, now } => revoke_name(tx, name, now),
+            CertificateChange::UseToken { token, attempt } => {
+                use_token(tx, Checksum(token), attempt)
+            }
+        }
     }
 }
 

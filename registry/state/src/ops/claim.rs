@@ -3,44 +3,44 @@
 //! **Invariant:** a process's name belongs to at most one data directory for ever. A replica that
 //! lost its disk cannot return under its old name and break its earlier Raft votes.
 
-use eggs_proto::{InvalidArgument, NodeId, ProcessRole, Refusal};
+use eggs_proto::registry::ClaimName;
+use eggs_proto::{InvalidArgument, ProcessRole, Refusal};
 
 use crate::record::{IdentityRecord, IdentityState, SuccessorRecord};
 use crate::tables::{self, IDENTITIES, SUCCESSORS};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Binds a process to its data directory.
-pub(crate) fn claim(
-    tx: &mut Transaction<'_>,
-    node: NodeId,
-    incarnation: u64,
-) -> Result<(), CommandError> {
-    match node.role() {
-        ProcessRole::Registry | ProcessRole::Shard | ProcessRole::Cdc => {}
-        // These processes have no replicas, so an empty directory is harmless.
-        ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => {
-            return Err(Refusal::Invalid(InvalidArgument::Range).into());
+impl ApplyRequest for ClaimName {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        let Self { node, incarnation } = self;
+        match node.role() {
+            ProcessRole::Registry | ProcessRole::Shard | ProcessRole::Cdc => {}
+            // These processes have no replicas, so an empty directory is harmless.
+            ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => {
+                return Err(Refusal::Invalid(InvalidArgument::Range).into());
+            }
         }
-    }
-    let successor: Option<SuccessorRecord> = tables::get(tx.store, SUCCESSORS, node)?;
-    if successor.is_some() {
-        return Err(Refusal::Exists.into()); // a successor has replaced this directory
-    }
-    let known: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, node)?;
-    match known {
-        None => {
-            let record = IdentityRecord {
-                incarnation,
-                state: IdentityState::Claimed,
-            };
-            tables::put(tx.store, IDENTITIES, node, &record);
-            Ok(())
+        let successor: Option<SuccessorRecord> = tables::get(tx.store, SUCCESSORS, node)?;
+        if successor.is_some() {
+            return Err(Refusal::Exists.into()); // a successor has replaced this directory
         }
-        Some(known)
-            if known.incarnation == incarnation && known.state == IdentityState::Claimed =>
-        {
-            Ok(())
+        let known: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, node)?;
+        match known {
+            None => {
+                let record = IdentityRecord {
+                    incarnation,
+                    state: IdentityState::Claimed,
+                };
+                tables::put(tx.store, IDENTITIES, node, &record);
+                Ok(())
+            }
+            Some(known)
+                if known.incarnation == incarnation && known.state == IdentityState::Claimed =>
+            {
+                Ok(())
+            }
+            Some(_) => Err(Refusal::Exists.into()),
         }
-        Some(_) => Err(Refusal::Exists.into()),
     }
 }

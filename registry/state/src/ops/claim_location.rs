@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::review_disk::{ReviewCause, begin_review};
 use crate::record::{ClusterRecord, KeyRecord, NodeRecord};
 use crate::tables::{self, CONTENDERS, DISK_LOCATIONS, NODES, PROCESS_LOCATIONS};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 use crate::{ADDRESS_BYTES_MAX, SERVICES_PER_NODE_MAX};
 
 /// A heartbeat may take so many milliseconds to reach the state. Only a later one proves life.
@@ -100,36 +100,35 @@ pub fn is_granted(store: &dyn StoreRead, claim: &LocationClaim) -> Result<bool, 
 }
 
 /// Decides on a claim. Only registered processes and disks get a record, which limits the tables.
-pub(crate) fn claim_location(
-    tx: &mut Transaction<'_>,
-    claim: &LocationClaim,
-) -> Result<ClaimVerdicts, CommandError> {
-    if claim.disks.len() > SERVICES_PER_NODE_MAX || claim.address.len() > ADDRESS_BYTES_MAX {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
-    }
-    for disk in &claim.disks {
-        let key: Option<KeyRecord> = tables::get(tx.store, tables::KEYS, disk.service)?;
-        if key.is_some_and(|KeyRecord(key)| key != disk.key) {
-            return Err(Refusal::Exists.into()); // the id belongs to another disk
+impl ApplyRequest for LocationClaim {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<ClaimVerdicts, CommandError> {
+        if self.disks.len() > SERVICES_PER_NODE_MAX || self.address.len() > ADDRESS_BYTES_MAX {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
         }
-    }
-    let before = contenders(tx.store, &tx.cluster)?;
-    let mut contest = NameContest {
-        claim,
-        contenders: before.clone(),
-    };
-    let process = contest.claim_process(tx)?;
-    let mut disks = Vec::new();
-    if process == LocationVerdict::Granted {
-        for disk in &claim.disks {
-            disks.push(contest.claim_disk(tx, disk)?);
+        for disk in &self.disks {
+            let key: Option<KeyRecord> = tables::get(tx.store, tables::KEYS, disk.service)?;
+            if key.is_some_and(|KeyRecord(key)| key != disk.key) {
+                return Err(Refusal::Exists.into()); // the id belongs to another disk
+            }
         }
+        let before = contenders(tx.store, &tx.cluster)?;
+        let mut contest = NameContest {
+            claim: &self,
+            contenders: before.clone(),
+        };
+        let process = contest.claim_process(tx)?;
+        let mut disks = Vec::new();
+        if process == LocationVerdict::Granted {
+            for disk in &self.disks {
+                disks.push(contest.claim_disk(tx, disk)?);
+            }
+        }
+        if contest.contenders != before {
+            let record = ContendersRecord(contest.contenders);
+            tables::put(tx.store, CONTENDERS, (), &record);
+        }
+        Ok(ClaimVerdicts { process, disks })
     }
-    if contest.contenders != before {
-        let record = ContendersRecord(contest.contenders);
-        tables::put(tx.store, CONTENDERS, (), &record);
-    }
-    Ok(ClaimVerdicts { process, disks })
 }
 
 /// The name of a process or of a disk, at the location that claims it.

@@ -1,61 +1,58 @@
 //! A process says where it runs, and which drives hold its disks.
 
-use eggs_proto::activity::{DiskDevice, ProcessDescription, to_label};
-use eggs_proto::registry::Severity;
-use eggs_proto::{InvalidArgument, NodeId, Refusal};
+use eggs_proto::activity::{DiskDevice, to_label};
+use eggs_proto::registry::{DescribeNode, Severity};
+use eggs_proto::{InvalidArgument, Refusal};
 
 use crate::SERVICES_PER_NODE_MAX;
 use crate::events::{self, ClusterEvent, EventKind};
 use crate::inventory::{DeviceRecord, HostRecord};
-use crate::record::{NodeRecord, ServiceRecord};
-use crate::tables::{self, DEVICES, HOSTS, NODES, SERVICES};
-use crate::transaction::{CommandError, Transaction};
+use crate::record::ServiceRecord;
+use crate::tables::{self, DEVICES, HOSTS, SERVICES};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Records the description, and logs a restart. Refuses it until the process has registered all
 /// the disks that it names.
-pub(crate) fn describe(
-    tx: &mut Transaction<'_>,
-    node: NodeId,
-    description: ProcessDescription,
-) -> Result<(), CommandError> {
-    if description.disks.len() > SERVICES_PER_NODE_MAX {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
-    }
-    if tables::get::<_, NodeRecord>(tx.store, NODES, node)?.is_none() {
-        return Err(Refusal::NotFound.into());
-    }
-    for (service, device) in description.disks {
-        let known: Option<ServiceRecord> = tables::get(tx.store, SERVICES, service)?;
-        if known.is_none_or(|known| known.node != node) {
-            return Err(Refusal::NotFound.into());
+impl ApplyRequest for DescribeNode {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        let Self { node, description } = self;
+        if description.disks.len() > SERVICES_PER_NODE_MAX {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
         }
-        let device = DiskDevice {
-            directory: to_label(&device.directory),
-            device: to_label(&device.device),
-            model: to_label(&device.model),
-            serial: to_label(&device.serial),
-        };
-        tables::put(tx.store, DEVICES, service, &DeviceRecord(device));
-    }
-    match tables::get::<_, HostRecord>(tx.store, HOSTS, node)? {
-        Some(known) if known.run == description.run => return Ok(()),
-        Some(_) => {
-            let event = ClusterEvent {
-                kind: EventKind::Process,
-                severity: Severity::Ok,
-                node: Some(node),
-                text: format!("{node} has restarted"),
-                detail: String::new(),
+        tx.require_node(node)?;
+        for (service, device) in description.disks {
+            let known: Option<ServiceRecord> = tables::get(tx.store, SERVICES, service)?;
+            if known.is_none_or(|known| known.node != node) {
+                return Err(Refusal::NotFound.into());
+            }
+            let device = DiskDevice {
+                directory: to_label(&device.directory),
+                device: to_label(&device.device),
+                model: to_label(&device.model),
+                serial: to_label(&device.serial),
             };
-            events::append(tx, event)?;
+            tables::put(tx.store, DEVICES, service, &DeviceRecord(device));
         }
-        None => {}
+        match tables::get::<_, HostRecord>(tx.store, HOSTS, node)? {
+            Some(known) if known.run == description.run => return Ok(()),
+            Some(_) => {
+                let event = ClusterEvent {
+                    kind: EventKind::Process,
+                    severity: Severity::Ok,
+                    node: Some(node),
+                    text: format!("{node} has restarted"),
+                    detail: String::new(),
+                };
+                events::append(tx, event)?;
+            }
+            None => {}
+        }
+        let record = HostRecord {
+            host: to_label(&description.host),
+            run: description.run,
+            since: tx.now,
+        };
+        tables::put(tx.store, HOSTS, node, &record);
+        Ok(())
     }
-    let record = HostRecord {
-        host: to_label(&description.host),
-        run: description.run,
-        since: tx.now,
-    };
-    tables::put(tx.store, HOSTS, node, &record);
-    Ok(())
 }

@@ -2,6 +2,7 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::credential::CertificateHolder;
+use eggs_proto::registry::IssueIdentity;
 use eggs_proto::{
     Checksum, ClientIdentity, IDENTITIES_MAX, InvalidArgument, IssuedIdentity, Refusal, Time,
 };
@@ -9,7 +10,7 @@ use eggs_proto::{
 use crate::map_log::MapEntry;
 use crate::record::ClientIdentityRecord;
 use crate::tables::{self, CLIENT_IDENTITIES};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// How long an identity stays in the list after all its credentials have expired, in milliseconds.
 const KEPT_MS: u64 = 30 * 24 * 3600 * 1000;
@@ -17,55 +18,55 @@ const KEPT_MS: u64 = 30 * 24 * 3600 * 1000;
 /// Notes the identity and chooses the serial number of the credential. Earlier credentials stay
 /// valid until they expire, unless the identity was revoked. Servers need not know, so the epoch
 /// stays.
-pub(crate) fn issue_identity(
-    tx: &mut Transaction<'_>,
-    mut identity: ClientIdentity,
-) -> Result<ClientIdentity, CommandError> {
-    if identity.check().is_err() {
-        return Err(Refusal::Invalid(InvalidArgument::Range).into());
+impl ApplyRequest for IssueIdentity {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<ClientIdentity, CommandError> {
+        let Self { mut identity } = self;
+        if identity.check().is_err() {
+            return Err(Refusal::Invalid(InvalidArgument::Range).into());
+        }
+        let mut count = 0;
+        let all = tables::list::<Checksum, ClientIdentityRecord>(tx.store, CLIENT_IDENTITIES)?;
+        for (key, record) in all {
+            // By the date alone, a jump ahead and back would undo a revocation.
+            if record.expires_max.plus_ms(KEPT_MS) < tx.now && record.expires_steady < tx.steady {
+                tables::remove(tx.store, CLIENT_IDENTITIES, key);
+                let holder = CertificateHolder::name_of_identity(&record.issued.identity.name);
+                tables::remove(tx.store, tables::CERTIFICATES, key_of(&holder));
+            } else {
+                count += 1;
+            }
+        }
+        let key = key_of(&identity.name);
+        let known: Option<ClientIdentityRecord> = tables::get(tx.store, CLIENT_IDENTITIES, key)?;
+        let (mut valid_from, mut expires_max) = (0, identity.expires);
+        identity.serial = tx.now.0;
+        match known {
+            // Another name has the same checksum.
+            Some(known) if known.issued.identity.name != identity.name => {
+                return Err(Refusal::Exists.into());
+            }
+            Some(known) => {
+                valid_from = known.issued.valid_from;
+                expires_max = expires_max.max(known.expires_max);
+                let next = known.issued.identity.serial.saturating_add(1);
+                identity.serial = identity.serial.max(next);
+            }
+            None if count >= IDENTITIES_MAX => {
+                return Err(Refusal::Invalid(InvalidArgument::List).into());
+            }
+            None => {}
+        }
+        let record = ClientIdentityRecord {
+            issued: IssuedIdentity {
+                identity: identity.clone(),
+                valid_from,
+            },
+            expires_max,
+            expires_steady: tx.steady.plus_ms(expires_max.ms_since(tx.now)),
+        };
+        tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
+        Ok(identity)
     }
-    let mut count = 0;
-    let all = tables::list::<Checksum, ClientIdentityRecord>(tx.store, CLIENT_IDENTITIES)?;
-    for (key, record) in all {
-        // By the date alone, a jump ahead and back would undo a revocation.
-        if record.expires_max.plus_ms(KEPT_MS) < tx.now && record.expires_steady < tx.steady {
-            tables::remove(tx.store, CLIENT_IDENTITIES, key);
-            let holder = CertificateHolder::name_of_identity(&record.issued.identity.name);
-            tables::remove(tx.store, tables::CERTIFICATES, key_of(&holder));
-        } else {
-            count += 1;
-        }
-    }
-    let key = key_of(&identity.name);
-    let known: Option<ClientIdentityRecord> = tables::get(tx.store, CLIENT_IDENTITIES, key)?;
-    let (mut valid_from, mut expires_max) = (0, identity.expires);
-    identity.serial = tx.now.0;
-    match known {
-        // Another name has the same checksum.
-        Some(known) if known.issued.identity.name != identity.name => {
-            return Err(Refusal::Exists.into());
-        }
-        Some(known) => {
-            valid_from = known.issued.valid_from;
-            expires_max = expires_max.max(known.expires_max);
-            let next = known.issued.identity.serial.saturating_add(1);
-            identity.serial = identity.serial.max(next);
-        }
-        None if count >= IDENTITIES_MAX => {
-            return Err(Refusal::Invalid(InvalidArgument::List).into());
-        }
-        None => {}
-    }
-    let record = ClientIdentityRecord {
-        issued: IssuedIdentity {
-            identity: identity.clone(),
-            valid_from,
-        },
-        expires_max,
-        expires_steady: tx.steady.plus_ms(expires_max.ms_since(tx.now)),
-    };
-    tables::put(tx.store, CLIENT_IDENTITIES, key, &record);
-    Ok(identity)
 }
 
 /// Adds an identity from a backup. Its credentials that were revoked then, or since, stay revoked.

@@ -9,24 +9,13 @@
 use std::collections::BTreeSet;
 
 use eggs_machine::Fault;
-use eggs_proto::registry::{Succession, SuccessionWait};
+use eggs_proto::registry::{NameSuccessor, Succession, SuccessionWait};
 use eggs_proto::{GroupId, InvalidArgument, NodeId, ProcessRole, Refusal};
 
 use crate::SUCCESSION_PAUSE_MS;
 use crate::record::{GroupRecord, IdentityRecord, IdentityState, NodeRecord, SuccessorRecord};
 use crate::tables::{self, GROUPS, IDENTITIES, NODES, SUCCESSORS};
-use crate::transaction::{CommandError, Transaction};
-
-/// A process that lost its data directory.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LostDirectory {
-    /// The process, or any earlier identity of it.
-    pub node: NodeId,
-    /// The identity of the lost directory, if it still exists and is damaged.
-    pub was: Option<u64>,
-    /// The identity of the new directory.
-    pub incarnation: u64,
-}
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// All identities of one process, one after the other.
 struct IdentityChain {
@@ -37,53 +26,52 @@ struct IdentityChain {
 }
 
 /// Gives the process its next identity, or says why it has to wait.
-pub(crate) fn name_successor(
-    tx: &mut Transaction<'_>,
-    lost: LostDirectory,
-) -> Result<Succession, CommandError> {
-    match lost.node.role() {
-        ProcessRole::Registry | ProcessRole::Shard | ProcessRole::Cdc => {}
-        // These processes have no replicas.
-        ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => {
-            return Err(Refusal::Invalid(InvalidArgument::Range).into());
+impl ApplyRequest for NameSuccessor {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<Succession, CommandError> {
+        match self.node.role() {
+            ProcessRole::Registry | ProcessRole::Shard | ProcessRole::Cdc => {}
+            // These processes have no replicas.
+            ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => {
+                return Err(Refusal::Invalid(InvalidArgument::Range).into());
+            }
         }
-    }
-    let chain = identity_chain(tx, lost.node)?;
-    let Some(current) = chain.nodes.last().copied() else {
-        return Err(Refusal::NotFound.into());
-    };
-    let identity: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, current)?;
-    let identity = identity.ok_or(Refusal::NotFound)?;
-    if identity.state == IdentityState::Retired {
-        return Err(Refusal::Exists.into()); // the operator has replaced it
-    }
-    if identity.incarnation == lost.incarnation {
-        return match chain.last {
-            Some(record) if record.incarnation == lost.incarnation => named(tx, &chain),
-            Some(_) | None => Err(Refusal::Exists.into()), // the directory is not lost
+        let chain = identity_chain(tx, self.node)?;
+        let Some(current) = chain.nodes.last().copied() else {
+            return Err(Refusal::NotFound.into());
         };
+        let identity: Option<IdentityRecord> = tables::get(tx.store, IDENTITIES, current)?;
+        let identity = identity.ok_or(Refusal::NotFound)?;
+        if identity.state == IdentityState::Retired {
+            return Err(Refusal::Exists.into()); // the operator has replaced it
+        }
+        if identity.incarnation == self.incarnation {
+            return match chain.last {
+                Some(record) if record.incarnation == self.incarnation => named(tx, &chain),
+                Some(_) | None => Err(Refusal::Exists.into()), // the directory is not self
+            };
+        }
+        if self.was.is_some_and(|was| was != identity.incarnation) {
+            return Err(Refusal::Exists.into());
+        }
+        if let Some(wait) = wait_for(tx, &chain, self)? {
+            return Ok(Succession::Waits(wait));
+        }
+        let node = current.successor().ok_or(Refusal::Exists)?;
+        let successor = SuccessorRecord {
+            node,
+            incarnation: self.incarnation,
+            since: tx.steady,
+        };
+        tables::put(tx.store, SUCCESSORS, current, &successor);
+        let identity = IdentityRecord {
+            incarnation: self.incarnation,
+            state: IdentityState::Claimed,
+        };
+        tables::put(tx.store, IDENTITIES, node, &identity);
+        let nodes = chain.nodes.into_iter().chain([node]).collect();
+        let last = Some(successor);
+        named(tx, &IdentityChain { nodes, last })
     }
-    if lost.was.is_some_and(|was| was != identity.incarnation) {
-        return Err(Refusal::Exists.into());
-    }
-    if let Some(wait) = wait_for(tx, &chain, lost)? {
-        return Ok(Succession::Waits(wait));
-    }
-    let node = current.successor().ok_or(Refusal::Exists)?;
-    let successor = SuccessorRecord {
-        node,
-        incarnation: lost.incarnation,
-        since: tx.steady,
-    };
-    tables::put(tx.store, SUCCESSORS, current, &successor);
-    let identity = IdentityRecord {
-        incarnation: lost.incarnation,
-        state: IdentityState::Claimed,
-    };
-    tables::put(tx.store, IDENTITIES, node, &identity);
-    let nodes = chain.nodes.into_iter().chain([node]).collect();
-    let last = Some(successor);
-    named(tx, &IdentityChain { nodes, last })
 }
 
 fn identity_chain(tx: &Transaction<'_>, node: NodeId) -> Result<IdentityChain, Fault> {
@@ -120,7 +108,7 @@ fn named(tx: &Transaction<'_>, chain: &IdentityChain) -> Result<Succession, Comm
 fn wait_for(
     tx: &Transaction<'_>,
     chain: &IdentityChain,
-    lost: LostDirectory,
+    lost: NameSuccessor,
 ) -> Result<Option<SuccessionWait>, Fault> {
     if let (Some(current), None) = (chain.nodes.last(), lost.was)
         && may_be_alive(tx, *current)?

@@ -10,48 +10,52 @@ use super::review_disk::{ReviewCause, begin_review};
 use crate::data::{DamageRecord, DataRecord, is_news};
 use crate::record::SchemeRecord;
 use crate::tables::{self, DAMAGE, DATA, SCHEMES};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 use crate::{schemes, services};
 
-pub(crate) fn note_data(tx: &mut Transaction<'_>, news: DataNews) -> Result<(), CommandError> {
-    if !is_valid(&news) {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
-    }
-    let mut record = DataRecord::read(tx.store)?;
-    let observed_ms = tx.cluster.observed_ms;
-    match news {
-        DataNews::Counted(shards) => {
-            note_counts(tx, shards);
-            return Ok(());
+impl ApplyRequest for DataNews {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        if !is_valid(&self) {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
         }
-        DataNews::OtherPolicy => return forget_unfit_schemes(tx, &record),
-        DataNews::BlockAbsent(service) => {
-            if is_news(tx.store, &news)? && services::get(tx.store, service)?.is_some() {
-                begin_review(tx, service, ReviewCause::Behind)?;
+        let mut record = DataRecord::read(tx.store)?;
+        let observed_ms = tx.cluster.observed_ms;
+        match self {
+            DataNews::Counted(shards) => {
+                note_counts(tx, shards);
+                return Ok(());
             }
-            return Ok(());
-        }
-        DataNews::Unreachable(nodes) => record.unreachable = (observed_ms, nodes),
-        DataNews::Scrubbed(shards) => {
-            record.scrubbed.resize(SHARD_COUNT, None);
-            record.scrubbed_ms.resize(SHARD_COUNT, 0);
-            for shard in shards {
-                record.scrubbed_ms[usize::from(shard.0)] = observed_ms;
-                record.scrubbed[usize::from(shard.0)] = Some(tx.now);
+            DataNews::OtherPolicy => return forget_unfit_schemes(tx, &record),
+            DataNews::BlockAbsent(service) => {
+                if is_news(tx.store, &self)? && services::get(tx.store, service)?.is_some() {
+                    begin_review(tx, service, ReviewCause::Behind)?;
+                }
+                return Ok(());
             }
+            DataNews::Unreachable(nodes) => record.unreachable = (observed_ms, nodes),
+            DataNews::Scrubbed(shards) => {
+                record.scrubbed.resize(SHARD_COUNT, None);
+                record.scrubbed_ms.resize(SHARD_COUNT, 0);
+                for shard in shards {
+                    record.scrubbed_ms[usize::from(shard.0)] = observed_ms;
+                    record.scrubbed[usize::from(shard.0)] = Some(tx.now);
+                }
+            }
+            DataNews::Refused(RefusedWrite::NoRoom {
+                scheme,
+                block_bytes,
+            }) => record.no_room = Some((observed_ms, scheme, block_bytes)),
+            DataNews::Refused(RefusedWrite::DisksFailed) => {
+                record.disks_failed_ms = Some(observed_ms)
+            }
+            DataNews::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
+            DataNews::ScrubPeriod(period_ms) => record.scrub_period_ms = period_ms,
+            DataNews::RootPolicies(policies) => record.root = policies,
+            DataNews::DatesRepaired => super::future_dates::repair_dates(tx, &mut record)?,
         }
-        DataNews::Refused(RefusedWrite::NoRoom {
-            scheme,
-            block_bytes,
-        }) => record.no_room = Some((observed_ms, scheme, block_bytes)),
-        DataNews::Refused(RefusedWrite::DisksFailed) => record.disks_failed_ms = Some(observed_ms),
-        DataNews::DegradedWrite => record.degraded_write_ms = Some(observed_ms),
-        DataNews::ScrubPeriod(period_ms) => record.scrub_period_ms = period_ms,
-        DataNews::RootPolicies(policies) => record.root = policies,
-        DataNews::DatesRepaired => super::future_dates::repair_dates(tx, &mut record)?,
+        tables::put(tx.store, DATA, (), &record);
+        Ok(())
     }
-    tables::put(tx.store, DATA, (), &record);
-    Ok(())
 }
 
 fn is_valid(news: &DataNews) -> bool {

@@ -3,19 +3,20 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
+use eggs_proto::registry::ReportLatencies;
 use eggs_proto::{BlockServiceId, ServiceState};
 
 use crate::disk_latency::{DiskLatency, PeerLatencies};
 use crate::map_log::MapEntry;
 use crate::transaction::Transaction;
-use crate::{LatencyReport, SlowRules, redundancy_guard, schemes, services};
+use crate::{SlowRules, redundancy_guard, schemes, services};
 
 /// Stores the latencies, compares each disk with its peers, and sets slow disks aside within the
 /// limits of [`crate::redundancy_guard`]. Ignores unknown disks; never refuses.
 pub(crate) fn note_latencies(
     tx: &mut Transaction<'_>,
     rules: &SlowRules,
-    timed: &[LatencyReport],
+    timed: &[ReportLatencies],
 ) -> Result<(), Fault> {
     let observed_ms = tx.cluster.observed_ms;
     let mut records = services::list(tx.store)?;

@@ -1,42 +1,42 @@
 //! A process reports its program before it registers.
 
 use eggs_machine::Fault;
+use eggs_proto::registry::ReportProgram;
 use eggs_proto::upgrade::{Admission, ProgramVersion, VERSION_BYTES_MAX};
 use eggs_proto::{InvalidArgument, NodeId, ProcessRole, Refusal};
 
 use crate::map_log::MapEntry;
 use crate::record::{LevelRecord, ProgramRecord};
 use crate::tables::{self, LEVEL, PROGRAMS};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Records the program, unless it does not support the level of the cluster.
-pub(crate) fn note_program(
-    tx: &mut Transaction<'_>,
-    node: NodeId,
-    program: ProgramVersion,
-) -> Result<Admission, CommandError> {
-    let is_server = match node.role() {
-        ProcessRole::Registry
-        | ProcessRole::Shard
-        | ProcessRole::Cdc
-        | ProcessRole::Blocks
-        | ProcessRole::Gc => true,
-        ProcessRole::Client => false,
-    };
-    if !is_server || program.version.len() > VERSION_BYTES_MAX {
-        return Err(Refusal::Invalid(InvalidArgument::Range).into());
+impl ApplyRequest for ReportProgram {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<Admission, CommandError> {
+        let Self { node, program } = self;
+        let is_server = match node.role() {
+            ProcessRole::Registry
+            | ProcessRole::Shard
+            | ProcessRole::Cdc
+            | ProcessRole::Blocks
+            | ProcessRole::Gc => true,
+            ProcessRole::Client => false,
+        };
+        if !is_server || program.version.len() > VERSION_BYTES_MAX {
+            return Err(Refusal::Invalid(InvalidArgument::Range).into());
+        }
+        let LevelRecord { level, version } = match tables::get(tx.store, LEVEL, ())? {
+            Some(known) => known,
+            // A new cluster has no older formats, and nothing to return to.
+            None if tx.cluster.nodes == 0 => begin_with(tx, &program),
+            None => LevelRecord::default(),
+        };
+        if !program.levels.contains(level) {
+            return Ok(Admission::WrongLevel { level, version });
+        }
+        tables::put(tx.store, PROGRAMS, node, &ProgramRecord { program });
+        Ok(Admission::Admitted)
     }
-    let LevelRecord { level, version } = match tables::get(tx.store, LEVEL, ())? {
-        Some(known) => known,
-        // A new cluster has no older formats, and nothing to return to.
-        None if tx.cluster.nodes == 0 => begin_with(tx, &program),
-        None => LevelRecord::default(),
-    };
-    if !program.levels.contains(level) {
-        return Ok(Admission::WrongLevel { level, version });
-    }
-    tables::put(tx.store, PROGRAMS, node, &ProgramRecord { program });
-    Ok(Admission::Admitted)
 }
 
 /// Sets the level of a new cluster.

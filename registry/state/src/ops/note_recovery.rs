@@ -13,7 +13,7 @@ use super::note_members;
 use super::retire::retire_process;
 use crate::record::{ClusterRecord, IdentityRecord, IdentityState};
 use crate::tables::{self, CLUSTER, IDENTITIES, MEMBERS, RECOVERY};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 use crate::{GROUPS_MAX, REPLICAS_MAX};
 
 /// The gap left in the epochs. No majority uses as many while one replica lags.
@@ -39,48 +39,47 @@ fn record(store: &dyn StoreRead) -> Result<RecoveryRecord, Fault> {
 
 /// Takes the new voters, retires the lost processes, and remembers which replicas are missing. A
 /// repeat has no effect.
-pub(crate) fn note_recovery(
-    tx: &mut Transaction<'_>,
-    plan: RecoveryPlan,
-) -> Result<(), CommandError> {
-    let mut record = record(tx.store)?;
-    if plan.founding <= record.founding {
-        return Ok(());
-    }
-    let is_long = |lost: &LostProcess| lost.groups.len() > GROUPS_MAX;
-    if record.left_out.len() + plan.lost.len() > LOST_MAX || plan.lost.iter().any(is_long) {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
-    }
-    // A lagging founder numbers its memberships lower than the lost majority may have.
-    let mut groups = Vec::new();
-    for new in plan.groups {
-        tables::remove(tx.store, MEMBERS, new.group);
-        groups.push(GroupMembers {
-            group: new.group,
-            version: 0,
-            voters: new.voters,
-        });
-    }
-    note_members(tx, groups)?;
-    for LostProcess { node, groups } in plan.lost {
-        // A lagging registry may not know the process, whose name must stay unused all the same.
-        if tables::get::<_, IdentityRecord>(tx.store, IDENTITIES, node)?.is_none() {
-            let (incarnation, state) = (0, IdentityState::Claimed);
-            let identity = IdentityRecord { incarnation, state };
-            tables::put(tx.store, IDENTITIES, node, &identity);
+impl ApplyRequest for RecoveryPlan {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        let mut record = record(tx.store)?;
+        if self.founding <= record.founding {
+            return Ok(());
         }
-        match retire_process(tx, node) {
-            // It is a member of a group that has kept its quorum, until it is replaced there.
-            Ok(()) | Err(CommandError::Refusal(_)) => {}
-            Err(fault @ CommandError::Fault(_)) => return Err(fault),
+        let is_long = |lost: &LostProcess| lost.groups.len() > GROUPS_MAX;
+        if record.left_out.len() + self.lost.len() > LOST_MAX || self.lost.iter().any(is_long) {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
         }
-        if !groups.is_empty() {
-            record.left_out.entry(node).or_default().extend(groups);
+        // A lagging founder numbers its memberships lower than the lost majority may have.
+        let mut groups = Vec::new();
+        for new in self.groups {
+            tables::remove(tx.store, MEMBERS, new.group);
+            groups.push(GroupMembers {
+                group: new.group,
+                version: 0,
+                voters: new.voters,
+            });
         }
+        note_members(tx, groups)?;
+        for LostProcess { node, groups } in self.lost {
+            // A lagging registry may not know the process, whose name must stay unused all the same.
+            if tables::get::<_, IdentityRecord>(tx.store, IDENTITIES, node)?.is_none() {
+                let (incarnation, state) = (0, IdentityState::Claimed);
+                let identity = IdentityRecord { incarnation, state };
+                tables::put(tx.store, IDENTITIES, node, &identity);
+            }
+            match retire_process(tx, node) {
+                // It is a member of a group that has kept its quorum, until it is replaced there.
+                Ok(()) | Err(CommandError::Refusal(_)) => {}
+                Err(fault @ CommandError::Fault(_)) => return Err(fault),
+            }
+            if !groups.is_empty() {
+                record.left_out.entry(node).or_default().extend(groups);
+            }
+        }
+        record.founding = self.founding;
+        tables::put(tx.store, RECOVERY, (), &record);
+        Ok(())
     }
-    record.founding = plan.founding;
-    tables::put(tx.store, RECOVERY, (), &record);
-    Ok(())
 }
 
 /// Forgets the missing replicas of a process that was replaced.

@@ -1,30 +1,27 @@
 //! A process reports the condition of its replicas.
 
 use eggs_machine::Fault;
+use eggs_proto::registry::ReportReplicas;
 use eggs_proto::replicas::{ReplicaReport, TROUBLES_MAX, TroubleKind};
-use eggs_proto::{InvalidArgument, NodeId, Refusal};
+use eggs_proto::{InvalidArgument, Refusal};
 
-use crate::record::NodeRecord;
 use crate::replicas::{DifferingRecord, ReplicasRecord, replica_report};
-use crate::tables::{self, DIFFERING, NODES, REPLICAS};
-use crate::transaction::{CommandError, Transaction};
+use crate::tables::{self, DIFFERING, REPLICAS};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Replaces the last report of a registered process.
-pub(crate) fn note_replicas(
-    tx: &mut Transaction<'_>,
-    node: NodeId,
-    mut report: ReplicaReport,
-) -> Result<(), CommandError> {
-    if report.troubles.len().max(report.equal.len()) > TROUBLES_MAX {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
+impl ApplyRequest for ReportReplicas {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        let Self { node, mut report } = self;
+        if report.troubles.len().max(report.equal.len()) > TROUBLES_MAX {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
+        }
+        tx.require_node(node)?;
+        report.position = report.position.or(replica_report(tx.store, node)?.position);
+        note_differences(tx, &report)?;
+        tables::put(tx.store, REPLICAS, node, &ReplicasRecord(report));
+        Ok(())
     }
-    if tables::get::<_, NodeRecord>(tx.store, NODES, node)?.is_none() {
-        return Err(Refusal::NotFound.into());
-    }
-    report.position = report.position.or(replica_report(tx.store, node)?.position);
-    note_differences(tx, &report)?;
-    tables::put(tx.store, REPLICAS, node, &ReplicasRecord(report));
-    Ok(())
 }
 
 /// Keeps differences apart from the reports, because the next leader does not know them.

@@ -7,8 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
-use eggs_proto::registry::ServiceReport;
+use eggs_proto::registry::{Heartbeat, ServiceReport};
 use eggs_proto::{BlockServiceId, GroupId, NodeId, ServiceState};
+use serde::{Deserialize, Serialize};
 
 use crate::disk_latency::DiskLatency;
 use crate::fill_level::FillChange;
@@ -17,13 +18,27 @@ use crate::record::{GroupRecord, NodeRecord, ServiceRecord};
 use crate::replicas::HandoverRecord;
 use crate::tables::{self, GROUPS, NODES, SERVICES};
 use crate::transaction::Transaction;
-use crate::{Beat, ELAPSED_MS_MAX, Observation, redundancy_guard, schemes, services};
+use crate::{ELAPSED_MS_MAX, redundancy_guard, schemes, services};
+
+/// Heartbeats that the leader collected.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Observation {
+    /// The leader's Raft term. The first observation of a term restarts the silence of every
+    /// process.
+    pub term: u64,
+    /// Milliseconds on the leader's monotonic clock since its last observation; 0 in its first.
+    pub elapsed_ms: u64,
+    /// Silence after which a process or disk is stale, in milliseconds; configured at the leader.
+    pub stale_ms: u64,
+    /// The last heartbeat of each process since the last observation.
+    pub beats: Vec<Heartbeat>,
+}
 
 /// A large cluster stores small changes in the figures of disks this often, in milliseconds.
 const FIGURES_MS: u64 = 30_000;
 
 /// The last heartbeat of each process.
-type LatestHeartbeats<'a> = BTreeMap<NodeId, &'a Beat>;
+type LatestHeartbeats<'a> = BTreeMap<NodeId, &'a Heartbeat>;
 
 /// Stores the heartbeats, marks silent disks stale, and fences disks with errors. Ignores unknown
 /// disks; never refuses.
@@ -56,7 +71,7 @@ fn advance(tx: &mut Transaction<'_>, heard: &Observation) {
     }
 }
 
-fn note_process(tx: &mut Transaction<'_>, beat: &Beat) -> Result<(), Fault> {
+fn note_process(tx: &mut Transaction<'_>, beat: &Heartbeat) -> Result<(), Fault> {
     let Some(mut process) = tables::get::<_, NodeRecord>(tx.store, NODES, beat.node)? else {
         return Ok(());
     };

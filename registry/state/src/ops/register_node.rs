@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use eggs_proto::registry::ServiceRegistration;
+use eggs_proto::registry::{RegisterNode, ServiceRegistration};
 use eggs_proto::{GroupId, InvalidArgument, NodeId, ProcessRole, Refusal};
 
 use super::note_program::check_program;
@@ -13,10 +13,10 @@ use crate::record::{
     ServiceRecord, SuccessorRecord,
 };
 use crate::tables::{self, GROUPS, IDENTITIES, KEYS, MEMBERS, NODES, SUCCESSORS};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 use crate::{
-    ADDRESS_BYTES_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX, Registration, SERVICES_MAX,
-    SERVICES_PER_NODE_MAX, ServiceCondition, services,
+    ADDRESS_BYTES_MAX, GROUPS_MAX, NODES_MAX, REPLICAS_MAX, SERVICES_MAX, SERVICES_PER_NODE_MAX,
+    ServiceCondition, services,
 };
 
 /// Most disks that one process ever adds. So a stolen key cannot fill the table of disks.
@@ -24,28 +24,27 @@ const DISKS_ADDED_MAX: usize = 4 * SERVICES_PER_NODE_MAX;
 
 /// Adds a process, its groups and its disks to the map. If any part is invalid, the registry takes
 /// none of it.
-pub(crate) fn register_node(
-    tx: &mut Transaction<'_>,
-    new: Registration,
-) -> Result<(), CommandError> {
-    check(&new)?;
-    check_program(tx, new.node)?;
-    let mut new_disks = 0;
-    for disk in &new.services {
-        new_disks += usize::from(services::get(tx.store, disk.service)?.is_none());
+impl ApplyRequest for RegisterNode {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        check(&self)?;
+        check_program(tx, self.node)?;
+        let mut new_disks = 0;
+        for disk in &self.services {
+            new_disks += usize::from(services::get(tx.store, disk.service)?.is_none());
+        }
+        register_process(tx, self.node, &self.address, new_disks)?;
+        for (group, replicas) in self.groups {
+            register_group(tx, group, replicas)?;
+        }
+        for service in self.services {
+            register_service(tx, self.node, service)?;
+        }
+        Ok(())
     }
-    register_process(tx, new.node, &new.address, new_disks)?;
-    for (group, replicas) in new.groups {
-        register_group(tx, group, replicas)?;
-    }
-    for service in new.services {
-        register_service(tx, new.node, service)?;
-    }
-    Ok(())
 }
 
 /// Checks that need no state.
-fn check(new: &Registration) -> Result<(), Refusal> {
+fn check(new: &RegisterNode) -> Result<(), Refusal> {
     let range = Refusal::Invalid(InvalidArgument::Range);
     if new.groups.len() > GROUPS_MAX || new.services.len() > SERVICES_PER_NODE_MAX {
         return Err(Refusal::Invalid(InvalidArgument::List));

@@ -1,17 +1,20 @@
 //! Removes a process for ever.
 
+use eggs_proto::registry::RetireNode;
 use eggs_proto::{GroupId, NodeId, Refusal};
 
 use super::note_recovery::forget_lost;
 use crate::map_log::MapEntry;
 use crate::record::{GroupRecord, IdentityRecord, IdentityState, NodeRecord};
 use crate::tables::{self, GROUPS, HOSTS, IDENTITIES, METRICS, NODES, PROGRAMS, SPACE};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Retires a process that another one has replaced.
-pub(crate) fn retire(tx: &mut Transaction<'_>, node: NodeId) -> Result<(), CommandError> {
-    retire_process(tx, node)?;
-    Ok(forget_lost(tx.store, node)?)
+impl ApplyRequest for RetireNode {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        retire_process(tx, self.node)?;
+        Ok(forget_lost(tx.store, self.node)?)
+    }
 }
 
 /// Removes a process without replicas from the map. Its name is never used again.

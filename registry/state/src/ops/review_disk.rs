@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::map_log::MapEntry;
 use crate::tables::{self, REVIEWS};
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct ReviewRecord(DiskReview);
@@ -53,23 +53,22 @@ pub(super) fn begin_review(
 }
 
 /// Notes the shards that are in order. Ignores progress of a review that has begun anew since.
-pub(crate) fn note_review(
-    tx: &mut Transaction<'_>,
-    progress: &ReviewProgress,
-) -> Result<(), CommandError> {
-    if progress.shards.len() > SHARD_COUNT {
-        return Err(Refusal::Invalid(InvalidArgument::List).into());
+impl ApplyRequest for ReviewProgress {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        if self.shards.len() > SHARD_COUNT {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
+        }
+        let known: Option<ReviewRecord> = tables::get(tx.store, REVIEWS, self.service)?;
+        let Some(mut record) = known.filter(|record| record.0.began == self.began) else {
+            return Ok(());
+        };
+        let left = &mut record.0.shards_left;
+        left.retain(|shard| !self.shards.contains(shard));
+        if left.is_empty() {
+            tables::remove(tx.store, REVIEWS, self.service);
+        } else {
+            tables::put(tx.store, REVIEWS, self.service, &record);
+        }
+        Ok(())
     }
-    let known: Option<ReviewRecord> = tables::get(tx.store, REVIEWS, progress.service)?;
-    let Some(mut record) = known.filter(|record| record.0.began == progress.began) else {
-        return Ok(());
-    };
-    let left = &mut record.0.shards_left;
-    left.retain(|shard| !progress.shards.contains(shard));
-    if left.is_empty() {
-        tables::remove(tx.store, REVIEWS, progress.service);
-    } else {
-        tables::put(tx.store, REVIEWS, progress.service, &record);
-    }
-    Ok(())
 }

@@ -1,35 +1,37 @@
 //! The operator sets the state of a disk.
 
-use eggs_proto::{BlockServiceId, InvalidArgument, Refusal, ServiceState};
+use eggs_proto::registry::SetServiceState;
+use eggs_proto::{InvalidArgument, Refusal, ServiceState};
 
 use crate::map_log::MapEntry;
 use crate::services;
-use crate::transaction::{CommandError, Transaction};
+use crate::transaction::{ApplyRequest, CommandError, Transaction};
 
 /// Stores the operator's setting. `Active` removes it, and the disk cannot be found slow for
 /// [`crate::PARDON_MS`]. `Stale` is refused: it can only be observed.
-pub(crate) fn set_service_state(
-    tx: &mut Transaction<'_>,
-    service: BlockServiceId,
-    state: ServiceState,
-) -> Result<(), CommandError> {
-    let manual = match state {
-        ServiceState::Active => None,
-        ServiceState::NoRead | ServiceState::NoWrite | ServiceState::Decommissioned => Some(state),
-        ServiceState::Stale => return Err(Refusal::Invalid(InvalidArgument::Range).into()),
-    };
-    let Some(mut record) = services::get(tx.store, service)? else {
-        return Err(Refusal::NotFound.into());
-    };
-    let before = record.condition.effective();
-    record.condition.manual = manual;
-    if manual.is_none() {
-        record.condition.latency.pardon(tx.cluster.observed_ms);
-        services::put_latency(tx.store, service, &record.condition.latency);
+impl ApplyRequest for SetServiceState {
+    fn apply(self, tx: &mut Transaction<'_>) -> Result<(), CommandError> {
+        let Self { service, state } = self;
+        let manual = match state {
+            ServiceState::Active => None,
+            ServiceState::NoRead | ServiceState::NoWrite | ServiceState::Decommissioned => {
+                Some(state)
+            }
+            ServiceState::Stale => return Err(Refusal::Invalid(InvalidArgument::Range).into()),
+        };
+        let Some(mut record) = services::get(tx.store, service)? else {
+            return Err(Refusal::NotFound.into());
+        };
+        let before = record.condition.effective();
+        record.condition.manual = manual;
+        if manual.is_none() {
+            record.condition.latency.pardon(tx.cluster.observed_ms);
+            services::put_latency(tx.store, service, &record.condition.latency);
+        }
+        if record.condition.effective() != before {
+            tx.advance_epoch(MapEntry::Service(service));
+        }
+        services::put(tx.store, service, &record);
+        Ok(())
     }
-    if record.condition.effective() != before {
-        tx.advance_epoch(MapEntry::Service(service));
-    }
-    services::put(tx.store, service, &record);
-    Ok(())
 }

@@ -3,8 +3,9 @@
 use eggs_proto::location::{
     ClaimVerdicts, DiskClaim, DiskMark, LocationClaim, LocationId, LocationVerdict, ReviewProgress,
 };
+use eggs_proto::registry::Heartbeat;
 use eggs_proto::{FailureDomainId, ShardId};
-use eggs_registry_state::{Beat, RegistryCommand, is_granted};
+use eggs_registry_state::{RegistryCommand, is_granted};
 
 use crate::support::{Registry, blocks, blocks_registration, hdd};
 
@@ -27,7 +28,7 @@ fn claim(index: u32, location: u64) -> LocationClaim {
 
 /// The verdict on the disk, or on the process if that is not granted.
 fn ask(registry: &mut Registry, claim: &LocationClaim) -> &'static str {
-    let reply = registry.command(&RegistryCommand::ClaimLocation(claim.clone()));
+    let reply = registry.command(&RegistryCommand::from(claim.clone()));
     let verdicts = ClaimVerdicts::try_from(reply.unwrap()).unwrap();
     match verdicts.disks.first().unwrap_or(&verdicts.process) {
         LocationVerdict::Granted => "granted",
@@ -38,7 +39,7 @@ fn ask(registry: &mut Registry, claim: &LocationClaim) -> &'static str {
 
 /// A healthy cluster in which `blocks1` is at location 1. Returns all heartbeats, and those of
 /// the other processes.
-fn cluster() -> (Registry, Vec<Beat>, Vec<Beat>) {
+fn cluster() -> (Registry, Vec<Heartbeat>, Vec<Heartbeat>) {
     let (mut registry, beats) = Registry::healthy();
     assert_eq!(ask(&mut registry, &claim(1, 1)), "granted");
     registry.seconds(20, &beats);
@@ -140,9 +141,7 @@ fn a_moved_disk_degrades_health_until_all_shards_are_reviewed_after_its_last_mov
             began,
             shards: shards.map(ShardId).collect(),
         };
-        registry
-            .command(&RegistryCommand::NoteReview(progress))
-            .unwrap();
+        registry.command(&RegistryCommand::from(progress)).unwrap();
         registry.codes()
     };
     let first = move_to(&mut registry, 2);
@@ -168,9 +167,5 @@ fn a_claim_of_a_disk_without_its_key_is_refused() {
     let (mut registry, ..) = cluster();
     let mut foreign = claim(2, 7);
     foreign.disks[0].key = eggs_proto::ServiceKey::new([0xee; 32]);
-    assert!(
-        registry
-            .command(&RegistryCommand::ClaimLocation(foreign))
-            .is_err()
-    );
+    assert!(registry.command(&RegistryCommand::from(foreign)).is_err());
 }

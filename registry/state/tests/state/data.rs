@@ -1,27 +1,27 @@
 //! News about the data reach the health report, and leave it again.
 
 use eggs_proto::damage::{DataNews, LostDisks, RefusedWrite, ShardDamage};
-use eggs_proto::registry::SchemeInUse;
+use eggs_proto::registry::{Heartbeat, ReportSchemes, SchemeInUse, SetServiceState};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::work::WorkKind;
 use eggs_proto::{
     ExtentPolicy, ExtentRow, InodeId, InodeKind, InvalidArgument, Policy, Refusal, Scheme,
     ServiceState, ShardId, StorageClass,
 };
-use eggs_registry_state::{Beat, RegistryCommand, health, is_news, observed_time, settings};
+use eggs_registry_state::{RegistryCommand, health, is_news, observed_time, settings};
 
 use crate::support::{Registry, blocks, hdd, shard_node};
 
 const NONE: [&str; 0] = [];
 
 fn note(registry: &mut Registry, news: DataNews) {
-    registry.command(&RegistryCommand::NoteData(news)).unwrap();
+    registry.command(&RegistryCommand::from(news)).unwrap();
 }
 
 fn uses(registry: &mut Registry, scheme: Scheme) {
     let class = StorageClass::Hdd;
     let (node, in_use) = (shard_node(0), vec![SchemeInUse { class, scheme }]);
-    let command = RegistryCommand::NoteSchemes { node, in_use };
+    let command = RegistryCommand::from(ReportSchemes { node, in_use });
     registry.command(&command).unwrap();
 }
 
@@ -40,7 +40,7 @@ fn counted(shard: u8, unreadable: u32, endangered: u32) -> DataNews {
 }
 
 /// Heartbeats of disks of 1 GiB with so many MiB free.
-fn with_free(beats: &[Beat], mib: u64) -> Vec<Beat> {
+fn with_free(beats: &[Heartbeat], mib: u64) -> Vec<Heartbeat> {
     let mut beats = beats.to_vec();
     for disk in beats.iter_mut().flat_map(|beat| &mut beat.services) {
         (disk.capacity_bytes, disk.available_bytes) = (1 << 30, mib << 20);
@@ -72,7 +72,7 @@ fn a_count_lasts_through_terms_until_the_next_one_of_its_shard() {
         examples,
         ..ShardDamage::default()
     };
-    let too_long = RegistryCommand::NoteData(DataNews::Counted(vec![(ShardId(1), damage)]));
+    let too_long = RegistryCommand::from(DataNews::Counted(vec![(ShardId(1), damage)]));
     assert_eq!(
         registry.refusal(&too_long),
         Refusal::Invalid(InvalidArgument::List)
@@ -86,7 +86,7 @@ fn giving_up_a_silent_disk_does_not_end_the_alarm_before_its_files_are_counted()
     gone.unwrap().services.remove(0);
     registry.seconds(20, &beats);
     let (service, state) = (hdd(3), ServiceState::Decommissioned);
-    let give_up = RegistryCommand::SetServiceState { service, state };
+    let give_up = RegistryCommand::from(SetServiceState { service, state });
     registry.command(&give_up).unwrap();
     let safe = ShardDamage {
         lost_disks: LostDisks::of(&registry.view().map),
@@ -199,7 +199,7 @@ fn a_step_back_of_the_date_asks_for_a_repair() {
     assert_eq!(step(&mut registry, 1), ["DATES_IN_FUTURE"]);
     assert_eq!(step(&mut registry, 5), NONE, "the clocks were behind");
     assert_eq!(step(&mut registry, 400), NONE);
-    let backup = RegistryCommand::ChangeSetting(SettingChange::NoteBackup);
+    let backup = RegistryCommand::from(SettingChange::NoteBackup);
     registry.command(&backup).unwrap();
     assert_eq!(step(&mut registry, 6), ["DATES_IN_FUTURE"]);
     note(&mut registry, DataNews::DatesRepaired);
@@ -211,7 +211,7 @@ fn a_step_back_of_the_date_asks_for_a_repair() {
 fn a_jump_of_the_date_does_not_change_a_pause() {
     let (mut registry, beats) = Registry::healthy();
     let (kind, ms) = (WorkKind::Collect, 5000);
-    let pause = RegistryCommand::ChangeSetting(SettingChange::Pause { kind, ms });
+    let pause = RegistryCommand::from(SettingChange::Pause { kind, ms });
     registry.command(&pause).unwrap();
     for (clock, left_ms) in [(1 << 40, 4000), (1, 3000)] {
         registry.clock = clock;
@@ -255,7 +255,7 @@ fn the_remedy_resumes_a_paused_repair() {
     let (mut registry, _) = Registry::healthy();
     note(&mut registry, counted(1, 0, 5));
     let (kind, ms) = (WorkKind::Repair, 5000);
-    let pause = RegistryCommand::ChangeSetting(SettingChange::Pause { kind, ms });
+    let pause = RegistryCommand::from(SettingChange::Pause { kind, ms });
     registry.clock += 60_000; // the date is far ahead of the observed time
     registry.command(&pause).unwrap();
     let remedy = &health(&registry.view()).findings[0].remedy;

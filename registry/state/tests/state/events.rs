@@ -3,11 +3,11 @@
 use eggs_proto::activity::{
     ActivityReport, ClientName, DiskDevice, ProcessDescription, Traffic, latency_bucket,
 };
-use eggs_proto::registry::Severity;
+use eggs_proto::registry::{DescribeNode, Heartbeat, SetServiceState, Severity};
 use eggs_proto::{Refusal, ServiceState};
 use eggs_registry_state::{
-    Beat, ClusterActivity, ClusterEvent, EVENTS_MAX, EventKind, EventNumber, NewEvent,
-    RegistryCommand, detect_events, devices, health, latest_events,
+    ClusterActivity, ClusterEvent, EVENTS_MAX, EventKind, EventNumber, NewEvent, RegistryCommand,
+    detect_events, devices, health, latest_events,
 };
 use expect_test::expect;
 
@@ -42,17 +42,17 @@ pub fn describe(index: u32, run: u64) -> RegistryCommand {
         model: "M".into(),
         serial: "ZL2\n".into(),
     };
-    RegistryCommand::Describe {
+    RegistryCommand::from(DescribeNode {
         node: blocks(index),
         description: ProcessDescription {
             host: "store".into(),
             run,
             disks: vec![(hdd(index), device)],
         },
-    }
+    })
 }
 
-fn noted_cluster() -> (Registry, Vec<Beat>) {
+fn noted_cluster() -> (Registry, Vec<Heartbeat>) {
     let (mut registry, beats) = Registry::healthy();
     while !note_events(&mut registry).is_empty() {}
     (registry, beats)
@@ -87,7 +87,7 @@ fn a_host_that_fails_and_returns_makes_a_few_events() {
 fn an_event_that_two_leaders_propose_is_logged_once() {
     let (mut registry, _) = noted_cluster();
     let (service, state) = (hdd(1), ServiceState::NoWrite);
-    let by_hand = RegistryCommand::SetServiceState { service, state };
+    let by_hand = RegistryCommand::from(SetServiceState { service, state });
     registry.command(&by_hand).unwrap();
     let late = RegistryCommand::NoteEvents(detect(&registry));
     let texts = note_events(&mut registry);
@@ -131,10 +131,10 @@ fn a_restart_is_logged_and_a_disk_that_is_left_out_keeps_its_serial() {
     registry.command(&describe(0, 1)).unwrap();
     registry.command(&describe(0, 1)).unwrap();
     assert_eq!(last_number(&registry), 0, "it is the same run");
-    let without_disks = RegistryCommand::Describe {
+    let without_disks = RegistryCommand::from(DescribeNode {
         node: blocks(0),
         description: ProcessDescription::default(),
-    };
+    });
     registry.command(&without_disks).unwrap();
     let last = latest_events(&registry.store, None, 1, |_| true).unwrap();
     assert_eq!(last[0].1.event.text, "blocks0 has restarted");

@@ -1,7 +1,7 @@
 //! Pins the stored form of the registry's state.
 
 use eggs_machine::golden::{dump, load};
-use eggs_proto::registry::SchemeInUse;
+use eggs_proto::registry::{ReportSchemes, SchemeInUse, SetServiceState};
 use eggs_proto::sign_in::{DashboardRole, TokenHash, TokenKind};
 use eggs_proto::{GroupId, ProcessRole, RequestId, Scheme, ServiceState, StorageClass};
 use eggs_registry_state::{GrantChange, RegistryCommand};
@@ -33,10 +33,10 @@ fn everything() -> Registry {
     }
     registry.observe(0, beats.clone());
     registry.seconds(2, &beats);
-    let set = RegistryCommand::SetServiceState {
+    let set = RegistryCommand::from(SetServiceState {
         service: hdd(1),
         state: ServiceState::NoWrite,
-    };
+    });
     registry
         .apply(Some(REQUEST), eggs_proto::encode(&set))
         .unwrap();
@@ -44,13 +44,13 @@ fn everything() -> Registry {
     full.services[0].available_bytes = 0;
     full.services[1].io_errors = 12;
     registry.observe(1000, vec![full]);
-    let note = RegistryCommand::NoteSchemes {
+    let note = RegistryCommand::from(ReportSchemes {
         node: replicas(ProcessRole::Shard)[0],
         in_use: vec![SchemeInUse {
             class: StorageClass::Flash,
             scheme: Scheme { data: 4, parity: 2 },
         }],
-    };
+    });
     registry.command(&note).unwrap();
     registry.command(&crate::events::describe(0, 1)).unwrap();
     registry.command(&crate::events::describe(0, 2)).unwrap();

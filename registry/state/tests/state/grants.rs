@@ -95,9 +95,7 @@ fn revoking_a_holder_ends_its_sessions_and_codes() {
         name: "client".into(),
         now: Time(0),
     };
-    registry
-        .command(&RegistryCommand::ChangeCertificates(revoke))
-        .unwrap();
+    registry.command(&RegistryCommand::from(revoke)).unwrap();
     assert!(issue(registry, "client-late", TokenKind::Code(User)).is_err());
     let tokens = ["session", "client-unused", "b-unused", "client-metrics"];
     let left = tokens.map(|token| kind_of(registry, token).is_some());

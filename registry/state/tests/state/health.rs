@@ -1,12 +1,12 @@
 //! Provokes each health finding.
 
-use eggs_proto::registry::Severity;
+use eggs_proto::registry::{Heartbeat, Severity};
 use eggs_proto::{GroupId, NodeId, ProcessRole};
-use eggs_registry_state::{Beat, health};
+use eggs_registry_state::health;
 
 use crate::support::{self, GIB, Registry, blocks, shard_node};
 
-fn without(beats: &[Beat], gone: &[NodeId]) -> Vec<Beat> {
+fn without(beats: &[Heartbeat], gone: &[NodeId]) -> Vec<Heartbeat> {
     let kept = beats.iter().filter(|beat| !gone.contains(&beat.node));
     kept.cloned().collect()
 }
@@ -129,7 +129,7 @@ fn the_collector_is_missed() {
 #[test]
 fn errors_on_many_disks_at_once() {
     let (mut registry, mut beats) = Registry::healthy();
-    let mut fence = |domains: u32, beats: &mut Vec<Beat>| {
+    let mut fence = |domains: u32, beats: &mut Vec<Heartbeat>| {
         for beat in beats.iter_mut() {
             if beat.node.role() == ProcessRole::Blocks && beat.node.index() < domains {
                 beat.services[0].fenced = true;
@@ -154,7 +154,7 @@ fn errors_on_many_disks_at_once() {
 #[test]
 fn full_disks() {
     let (mut registry, mut beats) = Registry::healthy();
-    let mut leave = |disks: usize, available_bytes, beats: &mut Vec<Beat>| {
+    let mut leave = |disks: usize, available_bytes, beats: &mut Vec<Heartbeat>| {
         let of_disks = beats.iter_mut().filter(|beat| !beat.services.is_empty());
         for beat in of_disks.take(disks) {
             beat.services[0].available_bytes = available_bytes;

@@ -1,6 +1,6 @@
 //! Client identities: serial numbers, revocation and limits.
 
-use eggs_proto::registry::RegistryReply;
+use eggs_proto::registry::{IssueIdentity, RegistryReply, RenewIdentity, RevokeIdentity};
 use eggs_proto::{
     AccessRight, CallError, ClientIdentity, IdentityRoot, InodeId, Refusal, RenewalRule, Time,
 };
@@ -24,12 +24,12 @@ fn issue(registry: &mut Registry, name: &str, days: u64) -> RegistryOutcome {
         renewal: RenewalRule::ByOperator,
         expires,
     };
-    registry.command(&RegistryCommand::IssueIdentity(identity))
+    registry.command(&RegistryCommand::from(IssueIdentity { identity }))
 }
 
 fn revoke(registry: &mut Registry, name: &str) -> RegistryOutcome {
     let name = name.into();
-    registry.command(&RegistryCommand::RevokeIdentity { name })
+    registry.command(&RegistryCommand::from(RevokeIdentity { name }))
 }
 
 fn serial(outcome: RegistryOutcome) -> u64 {
@@ -81,8 +81,8 @@ fn a_revoked_client_gets_no_other_credential() {
         panic!("not issued");
     };
     let renew = |registry: &mut Registry, old: &ClientIdentity| {
-        let (serial, identity) = (old.serial, old.clone());
-        registry.command(&RegistryCommand::RenewIdentity { serial, identity })
+        let identity = old.clone();
+        registry.command(&RegistryCommand::from(RenewIdentity { identity }))
     };
     let new = serial(renew(&mut registry, &old));
     assert!(new > old.serial);

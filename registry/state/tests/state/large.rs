@@ -1,8 +1,8 @@
 //! A large cluster skips work for heartbeats without news, and decides the same as a small one.
 
 use eggs_machine::golden::dump;
+use eggs_proto::registry::Heartbeat;
 use eggs_proto::{ServiceState, Time};
-use eggs_registry_state::Beat;
 
 use crate::support::{Registry, blocks_beat, blocks_registration, hdd};
 
@@ -10,7 +10,7 @@ use crate::support::{Registry, blocks_beat, blocks_registration, hdd};
 const SMALL_HOSTS: u32 = 20;
 const LARGE_HOSTS: u32 = 510;
 
-fn cluster_of(hosts: u32) -> (Registry, Vec<Beat>) {
+fn cluster_of(hosts: u32) -> (Registry, Vec<Heartbeat>) {
     let mut registry = Registry::new();
     (0..hosts).for_each(|host| registry.register(blocks_registration(host)));
     let beats: Vec<_> = (0..hosts).map(blocks_beat).collect();

@@ -3,6 +3,7 @@
 use eggs_proto::founding::Founding;
 use eggs_proto::meta::GroupMembers;
 use eggs_proto::recovery::{LostProcess, NewGroup, RecoveryPlan};
+use eggs_proto::registry::{ClaimName, ReportMetricsAddress, RetireNode};
 use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal, Time};
 use eggs_registry_state::RegistryCommand;
 
@@ -12,7 +13,7 @@ const GROUP: GroupId = GroupId(7);
 
 fn claim(index: u32, incarnation: u64) -> RegistryCommand {
     let node = shard_node(index);
-    RegistryCommand::Claim { node, incarnation }
+    RegistryCommand::from(ClaimName { node, incarnation })
 }
 
 fn reported(version: u64, voters: &[u32]) -> RegistryCommand {
@@ -36,7 +37,7 @@ fn registered(indexes: std::ops::Range<u32>) -> Registry {
     let mut registry = Registry::new();
     for index in indexes {
         let registration = replica_registration(shard_node(index), &[]);
-        accept(&mut registry, RegistryCommand::RegisterNode(registration));
+        accept(&mut registry, RegistryCommand::from(registration));
     }
     registry
 }
@@ -49,19 +50,21 @@ fn a_name_belongs_to_one_directory_for_ever() {
     assert_eq!(registry.refusal(&claim(0, 12)), Refusal::Exists);
     accept(&mut registry, claim(1, 12));
     accept(&mut registry, claim(0, 11));
-    let disks = RegistryCommand::Claim {
+    let disks = RegistryCommand::from(ClaimName {
         node: blocks(1),
         incarnation: 1,
-    };
+    });
     assert!(matches!(registry.refusal(&disks), Refusal::Invalid(_)));
 }
 
 #[test]
 fn metrics_are_found_until_their_process_retires() {
     let mut registry = registered(0..2);
-    let note = |index, address: Option<&str>| RegistryCommand::NoteMetricsAddress {
-        node: shard_node(index),
-        address: address.map(str::to_owned),
+    let note = |index, address: Option<&str>| {
+        RegistryCommand::from(ReportMetricsAddress {
+            node: shard_node(index),
+            address: address.map(str::to_owned),
+        })
     };
     accept(&mut registry, note(0, Some("10.0.0.1:7081")));
     accept(&mut registry, note(1, Some("10.0.0.2:7081")));
@@ -77,7 +80,7 @@ fn metrics_are_found_until_their_process_retires() {
     let unknown = note(7, Some("10.0.0.1:7081"));
     assert_eq!(registry.refusal(&unknown), Refusal::NotFound);
     let node = shard_node(0);
-    accept(&mut registry, RegistryCommand::Retire { node });
+    accept(&mut registry, RegistryCommand::from(RetireNode { node }));
     assert_eq!(registry.view().metrics, []);
 }
 
@@ -92,7 +95,7 @@ fn what_a_group_has_decided_last_counts() {
     accept(&mut registry, reported(9, &[1, 2, 3])); // again
     // What a process was told when it was started, long ago.
     let stale = replica_registration(shard_node(0), &[GROUP]);
-    accept(&mut registry, RegistryCommand::RegisterNode(stale));
+    accept(&mut registry, RegistryCommand::from(stale));
     assert_eq!(replicas(&registry), [1, 2, 3]);
     assert_eq!(registry.view().map.epoch, epoch);
     for bad in [&[][..], &[2, 1], &[1, 1]] {
@@ -115,20 +118,20 @@ fn only_who_votes_nowhere_retires_and_nobody_comes_back() {
     let mut registry = registered(0..4);
     accept(&mut registry, claim(0, 11));
     accept(&mut registry, reported(5, &[0, 1, 2]));
-    let retire = RegistryCommand::Retire {
+    let retire = RegistryCommand::from(RetireNode {
         node: shard_node(0),
-    };
+    });
     assert_eq!(registry.refusal(&retire), Refusal::NotEmpty);
     accept(&mut registry, reported(6, &[1, 2, 3]));
     accept(&mut registry, retire.clone());
     accept(&mut registry, retire);
     assert!(registry.view().map.node(shard_node(0)).is_none());
     assert_eq!(registry.refusal(&claim(0, 11)), Refusal::Exists);
-    let again = RegistryCommand::RegisterNode(replica_registration(shard_node(0), &[]));
+    let again = RegistryCommand::from(replica_registration(shard_node(0), &[]));
     assert_eq!(registry.refusal(&again), Refusal::Exists);
-    let stranger = RegistryCommand::Retire {
+    let stranger = RegistryCommand::from(RetireNode {
         node: shard_node(9),
-    };
+    });
     assert_eq!(registry.refusal(&stranger), Refusal::NotFound);
 }
 
@@ -141,7 +144,7 @@ fn a_recovery_retires_the_lost_and_health_names_them_until_they_are_replaced() {
         groups: vec![GROUP],
     };
     let recovery = || {
-        RegistryCommand::NoteRecovery(RecoveryPlan {
+        RegistryCommand::from(RecoveryPlan {
             founding: Founding::default().after_recovery(1),
             time: Time(0),
             groups: vec![NewGroup {
@@ -163,7 +166,7 @@ fn a_recovery_retires_the_lost_and_health_names_them_until_they_are_replaced() {
     assert_eq!(replicas(&registry), [0, 3]);
     for node in [1, 2, 9].map(shard_node) {
         assert!(registry.codes().contains(&"GROUP_REPLICAS_LOST".into()));
-        accept(&mut registry, RegistryCommand::Retire { node });
+        accept(&mut registry, RegistryCommand::from(RetireNode { node }));
     }
     assert!(!registry.codes().contains(&"GROUP_REPLICAS_LOST".into()));
 }

@@ -1,14 +1,17 @@
 //! Arbitrary commands: the epoch is correct, replicas agree, and no command panics.
 
 use eggs_machine::{Command, CommandHeader, Entry, Fault, MemoryStore, apply_entry};
-use eggs_proto::registry::{DiskPace, Latency, SchemeInUse, ServiceReport};
+use eggs_proto::registry::{
+    DiskPace, Heartbeat, Latency, ReportLatencies, ReportSchemes, SchemeInUse, ServiceReport,
+    SetServiceState,
+};
 use eggs_proto::{
     BlockServiceId, ClusterMap, GroupId, NodeId, ProcessRole, Scheme, ServiceState, StorageClass,
     Time, encode,
 };
 use eggs_registry_state::{
-    Beat, ClusterTotals, ClusterView, FillLevel, LatencyReport, Observation, RegistryCommand,
-    RegistryMachine, SlowRules, health,
+    ClusterTotals, ClusterView, FillLevel, Observation, RegistryCommand, RegistryMachine,
+    SlowRules, health,
 };
 use proptest::prelude::*;
 
@@ -28,11 +31,11 @@ fn report() -> impl Strategy<Value = ServiceReport> {
     )
 }
 
-fn beat() -> impl Strategy<Value = Beat> {
+fn beat() -> impl Strategy<Value = Heartbeat> {
     let node = prop_oneof![(0..4u32).prop_map(blocks), (0..4u32).prop_map(shard_node)];
     let leads = proptest::collection::vec((0..3u16).prop_map(GroupId), 0..3);
     (node, leads, proptest::collection::vec(report(), 0..3)).prop_map(|(node, leads, services)| {
-        Beat {
+        Heartbeat {
             node,
             leads,
             services,
@@ -51,14 +54,16 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
     let register_blocks = (0..4u32, 0..4u32).prop_map(|(node, disks)| {
         let mut registration = blocks_registration(node);
         registration.services = blocks_registration(disks).services;
-        RegistryCommand::RegisterNode(registration)
+        RegistryCommand::from(registration)
     });
     let register_shard = (0..4u32, 0..3u16).prop_map(|(node, group)| {
-        RegistryCommand::RegisterNode(replica_registration(shard_node(node), &[GroupId(group)]))
+        RegistryCommand::from(replica_registration(shard_node(node), &[GroupId(group)]))
     });
-    let set = (0..8u64, states).prop_map(|(service, state)| RegistryCommand::SetServiceState {
-        service: BlockServiceId(service),
-        state,
+    let set = (0..8u64, states).prop_map(|(service, state)| {
+        RegistryCommand::from(SetServiceState {
+            service: BlockServiceId(service),
+            state,
+        })
     });
     let observe = (0..3u64, 0..6000u64, proptest::collection::vec(beat(), 0..4)).prop_map(
         |(term, elapsed_ms, beats)| {
@@ -86,7 +91,7 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
         (0..4u32).prop_map(blocks),
         proptest::collection::vec(latency, 0..6),
     )
-        .prop_map(|(node, disks)| LatencyReport { node, disks });
+        .prop_map(|(node, disks)| ReportLatencies { node, disks });
     let note_latencies =
         proptest::collection::vec(timed, 0..4).prop_map(|timed| RegistryCommand::NoteLatencies {
             rules: SlowRules {
@@ -110,7 +115,8 @@ fn command() -> impl Strategy<Value = Vec<u8>> {
         (0..4u32).prop_map(shard_node),
         proptest::collection::vec(used, 0..4),
     );
-    let note = note.prop_map(|(node, in_use)| RegistryCommand::NoteSchemes { node, in_use });
+    let note =
+        note.prop_map(|(node, in_use)| RegistryCommand::from(ReportSchemes { node, in_use }));
     prop_oneof![
         1 => note.prop_map(|command| encode(&command)),
         3 => note_latencies.prop_map(|command| encode(&command)),

@@ -1,5 +1,6 @@
 //! Registration of processes, groups and disks.
 
+use eggs_proto::registry::SetServiceState;
 use eggs_proto::{
     BlockServiceId, FailureDomainId, GroupId, InvalidArgument, NodeId, ProcessRole, Refusal,
     RequestId, ServiceKey, ServiceState, StorageClass, encode,
@@ -52,7 +53,7 @@ fn a_disk_name_belongs_to_its_key() {
         stolen.key = ServiceKey::new([7; 32]);
         stolen
     }];
-    let refusal = registry.refusal(&RegistryCommand::RegisterNode(thief));
+    let refusal = registry.refusal(&RegistryCommand::from(thief));
     assert_eq!(refusal, Refusal::Exists);
     let after = registry.view();
     assert_eq!(before, after, "nothing of a refused registration stays");
@@ -122,7 +123,7 @@ fn nonsense_is_refused() {
 
     let mut registry = Registry::new();
     for (what, bad) in cases {
-        let refusal = registry.refusal(&RegistryCommand::RegisterNode(bad));
+        let refusal = registry.refusal(&RegistryCommand::from(bad));
         assert!(
             matches!(refusal, Refusal::Invalid(_)),
             "{what}: {refusal:?}"
@@ -136,7 +137,7 @@ fn nonsense_is_refused() {
 #[test]
 fn registering_again_is_no_news_and_a_retry_is_not_applied() {
     let mut registry = Registry::new();
-    let body = encode(&RegistryCommand::RegisterNode(blocks_registration(1)));
+    let body = encode(&RegistryCommand::from(blocks_registration(1)));
     let id = RequestId {
         client: 1,
         sequence: 1,
@@ -167,7 +168,7 @@ fn registering_again_is_no_news_and_a_retry_is_not_applied() {
 fn states_are_set_by_hand() {
     let mut registry = Registry::new();
     registry.register(blocks_registration(1));
-    let set = |service, state| RegistryCommand::SetServiceState { service, state };
+    let set = |service, state| RegistryCommand::from(SetServiceState { service, state });
     let epoch = registry.epoch();
     registry
         .command(&set(hdd(1), ServiceState::Decommissioned))
@@ -203,9 +204,7 @@ fn one_process_cannot_add_disks_without_end() {
     let added = (1..2000).take_while(|number| {
         new.services[0].service = eggs_proto::BlockServiceId(*number);
         registry
-            .command(&eggs_registry_state::RegistryCommand::RegisterNode(
-                new.clone(),
-            ))
+            .command(&eggs_registry_state::RegistryCommand::from(new.clone()))
             .is_ok()
     });
     assert_eq!(added.count(), 1024);

@@ -1,8 +1,9 @@
 //! Health of replicas that send heartbeats, and the positions of their stores.
 
+use eggs_proto::registry::{Heartbeat, ReportReplicas};
 use eggs_proto::replicas::{ReplicaReport, ReplicaTrouble, StorePosition, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
-use eggs_registry_state::{Beat, RegistryCommand, replica_report};
+use eggs_registry_state::{RegistryCommand, replica_report};
 
 use crate::support::{Registry, shard_node};
 
@@ -18,11 +19,11 @@ fn report(registry: &mut Registry, from: u32, troubles: &[(u32, TroubleKind)]) {
         ..ReplicaReport::default()
     };
     let node = shard_node(from);
-    let command = RegistryCommand::NoteReplicas { node, report };
+    let command = RegistryCommand::from(ReportReplicas { node, report });
     registry.command(&command).unwrap();
 }
 
-fn without(beats: &[Beat], gone: NodeId) -> Vec<Beat> {
+fn without(beats: &[Heartbeat], gone: NodeId) -> Vec<Heartbeat> {
     let kept = beats.iter().filter(|beat| beat.node != gone);
     kept.cloned().collect()
 }
@@ -55,7 +56,7 @@ fn a_difference_stays_until_a_leader_finds_the_group_equal() {
             ..ReplicaReport::default()
         };
         let node = shard_node(1);
-        let note = RegistryCommand::NoteReplicas { node, report };
+        let note = RegistryCommand::from(ReportReplicas { node, report });
         registry.command(&note).unwrap();
     }
     assert!(registry.codes().is_empty());
@@ -104,10 +105,10 @@ fn a_report_without_a_position_keeps_the_known_one() {
         position,
         ..ReplicaReport::default()
     };
-    let note = RegistryCommand::NoteReplicas {
+    let note = RegistryCommand::from(ReportReplicas {
         node,
         report: first.clone(),
-    };
+    });
     registry.command(&note).unwrap();
     report(&mut registry, 1, &[]);
     assert_eq!(replica_report(&registry.store, node).unwrap(), first);

@@ -1,9 +1,11 @@
 //! The erasure schemes in use determine which failure domains the cluster needs.
 
-use eggs_proto::registry::{SCHEMES_MAX, SchemeInUse, Severity};
+use eggs_proto::registry::{
+    Heartbeat, ReplaceSchemes, ReportSchemes, SCHEMES_MAX, SchemeInUse, SetServiceState, Severity,
+};
 use eggs_proto::{InvalidArgument, ProcessRole, Refusal, Scheme, ServiceState, StorageClass};
 use eggs_registry_state::{
-    Beat, RegistryCommand, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SchemeNeeds, health, schemes_need_note,
+    RegistryCommand, SCHEME_AGAIN_MS, SCHEME_KEPT_MS, SchemeNeeds, health, schemes_need_note,
 };
 
 use crate::support::{Registry, blocks, hdd, shard_node};
@@ -14,10 +16,10 @@ fn used(class: StorageClass, data: u8, parity: u8) -> SchemeInUse {
 }
 
 fn note(in_use: &[SchemeInUse]) -> RegistryCommand {
-    RegistryCommand::NoteSchemes {
+    RegistryCommand::from(ReportSchemes {
         node: shard_node(0),
         in_use: in_use.to_vec(),
-    }
+    })
 }
 
 fn widest(registry: &Registry) -> Vec<String> {
@@ -34,7 +36,7 @@ fn a_small_cluster_is_healthy_once_it_stores_what_it_has_room_for() {
         for service in [hdd(domain).0, hdd(domain).0 + 1] {
             let service = eggs_proto::BlockServiceId(service);
             let state = ServiceState::Decommissioned;
-            let command = RegistryCommand::SetServiceState { service, state };
+            let command = RegistryCommand::from(SetServiceState { service, state });
             registry.command(&command).unwrap();
         }
     }
@@ -53,7 +55,7 @@ fn a_small_cluster_is_healthy_once_it_stores_what_it_has_room_for() {
     registry.command(&note(&in_use)).unwrap();
     assert_eq!(registry.codes(), Vec::<String>::new());
     // And it says so when there is no longer room for that.
-    beats.retain(|beat: &Beat| beat.node != blocks(0));
+    beats.retain(|beat: &Heartbeat| beat.node != blocks(0));
     registry.seconds(9, &beats);
     let codes = registry.codes();
     assert!(
@@ -68,7 +70,9 @@ fn the_scheme_that_cannot_be_written_is_named_before_the_widest() {
     let (mut registry, mut beats) = Registry::healthy();
     let hdd = StorageClass::Hdd;
     registry.command(&note(&[used(hdd, 2, 9)])).unwrap();
-    beats.retain(|beat: &Beat| beat.node.role() != ProcessRole::Blocks || beat.node.index() < 4);
+    beats.retain(|beat: &Heartbeat| {
+        beat.node.role() != ProcessRole::Blocks || beat.node.index() < 4
+    });
     registry.seconds(9, &beats);
     let reported = |registry: &Registry| {
         let found = health(&registry.view()).findings.into_iter();
@@ -162,9 +166,11 @@ fn the_policy_of_the_root_replaces_what_was_used_before() {
     );
     registry.command(&note(&[wide])).unwrap();
     assert!(!registry.codes().is_empty());
-    let replace = |in_use: &[SchemeInUse]| RegistryCommand::ReplaceSchemes {
-        node: shard_node(0),
-        in_use: in_use.to_vec(),
+    let replace = |in_use: &[SchemeInUse]| {
+        RegistryCommand::from(ReplaceSchemes(ReportSchemes {
+            node: shard_node(0),
+            in_use: in_use.to_vec(),
+        }))
     };
     registry.command(&replace(&[narrow])).unwrap();
     assert_eq!(widest(&registry), ["4+2 on HDD"]);
@@ -183,7 +189,7 @@ fn a_policy_that_fits_is_proposed() {
         (10, "64K=1+3,20M=7+3"),
     ] {
         let mut registry = Registry::new();
-        let beats: Vec<Beat> = (0..domains).map(crate::support::blocks_beat).collect();
+        let beats: Vec<Heartbeat> = (0..domains).map(crate::support::blocks_beat).collect();
         for domain in 0..domains {
             registry.register(crate::support::blocks_registration(domain));
         }
@@ -224,10 +230,10 @@ fn what_is_odd_is_refused() {
     assert_eq!(registry.refusal(&note(&[used(hdd, 4, 200)])), list);
     let many = vec![used(hdd, 4, 2); SCHEMES_MAX + 1];
     assert_eq!(registry.refusal(&note(&many)), list);
-    let stranger = RegistryCommand::NoteSchemes {
+    let stranger = RegistryCommand::from(ReportSchemes {
         node: shard_node(77),
         in_use: vec![used(hdd, 4, 2)],
-    };
+    });
     assert_eq!(registry.refusal(&stranger), Refusal::NotFound);
     assert_eq!(widest(&registry).len(), 2, "the built-in ones");
 }

@@ -1,7 +1,8 @@
 //! Silent disks become stale, and recover with their next report. Only observed time counts.
 
+use eggs_proto::registry::{Heartbeat, SetServiceState};
 use eggs_proto::{BlockServiceId, GroupId, ServiceState};
-use eggs_registry_state::{Beat, ELAPSED_MS_MAX, RegistryCommand};
+use eggs_registry_state::{ELAPSED_MS_MAX, RegistryCommand};
 
 use crate::support::{
     self, Registry, blocks, blocks_beat, blocks_registration, hdd, replica_beat, shard_node,
@@ -80,10 +81,10 @@ fn what_was_set_by_hand_stays() {
     let mut registry = two();
     let service = hdd(1);
     let state_by_hand = ServiceState::NoWrite;
-    let set = RegistryCommand::SetServiceState {
+    let set = RegistryCommand::from(SetServiceState {
         service,
         state: state_by_hand,
-    };
+    });
     registry.command(&set).unwrap();
     registry.seconds(9, &[blocks_beat(0)]);
     assert_eq!(state(&registry, service), ServiceState::Stale);
@@ -109,7 +110,7 @@ fn nobody_reports_on_the_disk_of_another() {
     let mut beat = blocks_beat(0);
     beat.services[0].service = hdd(1);
     beat.services[0].fenced = true;
-    let stranger = Beat {
+    let stranger = Heartbeat {
         node: blocks(9),
         ..blocks_beat(1)
     };

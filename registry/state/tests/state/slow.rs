@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use eggs_proto::registry::{DiskPace, Latency, StateReason};
+use eggs_proto::registry::{
+    DiskPace, Heartbeat, Latency, ReportLatencies, SetServiceState, StateReason,
+};
 use eggs_proto::{BlockServiceId, FailureDomainId, ServiceState, StorageClass};
-use eggs_registry_state::{Beat, LatencyReport, RegistryCommand, SlowRules, health};
+use eggs_registry_state::{RegistryCommand, SlowRules, health};
 use proptest::prelude::*;
 
 use crate::support::{Registry, blocks, blocks_beat, blocks_registration, hdd};
@@ -33,8 +35,8 @@ fn latency(p95_us: u32) -> Latency {
 }
 
 /// The latency report of a failure domain's HDD.
-fn timed(domain: u32, p95_us: u32) -> LatencyReport {
-    LatencyReport {
+fn timed(domain: u32, p95_us: u32) -> ReportLatencies {
+    ReportLatencies {
         node: blocks(domain),
         disks: vec![DiskPace {
             service: hdd(domain),
@@ -44,18 +46,18 @@ fn timed(domain: u32, p95_us: u32) -> LatencyReport {
     }
 }
 
-fn cluster(domains: u32) -> (Registry, Vec<Beat>) {
+fn cluster(domains: u32) -> (Registry, Vec<Heartbeat>) {
     let mut registry = Registry::new();
     for domain in 0..domains {
         registry.register(blocks_registration(domain));
     }
-    let beats: Vec<Beat> = (0..domains).map(blocks_beat).collect();
+    let beats: Vec<Heartbeat> = (0..domains).map(blocks_beat).collect();
     registry.observe(0, beats.clone());
     (registry, beats)
 }
 
 /// Advances time while every disk reports its write latency: `slow_us` for disks in `slow`.
-fn rounds(registry: &mut Registry, beats: &[Beat], slow: &[u32], slow_us: u32, count: u64) {
+fn rounds(registry: &mut Registry, beats: &[Heartbeat], slow: &[u32], slow_us: u32, count: u64) {
     for _ in 0..count {
         registry.seconds(ROUND_S, beats);
         let timed = (0..16)
@@ -166,7 +168,7 @@ fn slow_disks_yield_to_errors() {
     assert_eq!(reason(&registry, 9), Some(StateReason::Errors));
     assert_eq!(aside(&registry), [1, 2, 3]);
     // The silence of two disks counts, too.
-    let heard: Vec<Beat> = beats
+    let heard: Vec<Heartbeat> = beats
         .iter()
         .filter(|b| b.node.index() < 14)
         .cloned()
@@ -181,7 +183,7 @@ fn a_person_has_the_last_word() {
     let set = |registry: &mut Registry, state| {
         let service = hdd(3);
         registry
-            .command(&RegistryCommand::SetServiceState { service, state })
+            .command(&RegistryCommand::from(SetServiceState { service, state }))
             .unwrap();
     };
     rounds(&mut registry, &beats, &[3], 900_000, 5);
@@ -251,7 +253,7 @@ impl Story {
             Event::Heard(domain) => drop(self.silent.remove(&domain)),
             Event::ByHand(domain, state) => {
                 let service = hdd(domain % domains);
-                let set = RegistryCommand::SetServiceState { service, state };
+                let set = RegistryCommand::from(SetServiceState { service, state });
                 registry.command(&set).unwrap();
                 registry.observe(0, vec![]);
             }
@@ -262,7 +264,7 @@ impl Story {
                     beat
                 };
                 let heard = (0..domains).filter(|domain| !self.silent.contains(domain));
-                let beats: Vec<Beat> = heard.map(beat).collect();
+                let beats: Vec<Heartbeat> = heard.map(beat).collect();
                 let slow: Vec<u32> = self.slow.iter().copied().collect();
                 for _ in 0..count {
                     rounds(registry, &beats, &slow, 900_000, 1);

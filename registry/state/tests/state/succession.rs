@@ -1,9 +1,11 @@
 //! A process that lost its data directory gets a new identity, and the old one never returns.
 
 use eggs_proto::meta::GroupMembers;
-use eggs_proto::registry::{RegistryReply, Succession, SuccessionWait};
+use eggs_proto::registry::{
+    ClaimName, Heartbeat, NameSuccessor, RegistryReply, RetireNode, Succession, SuccessionWait,
+};
 use eggs_proto::{GroupId, NodeId, ProcessRole, Refusal};
-use eggs_registry_state::{Beat, RegistryCommand, SUCCESSION_PAUSE_MS, health};
+use eggs_registry_state::{RegistryCommand, SUCCESSION_PAUSE_MS, health};
 
 use crate::support::{Registry, replica_beat, replica_registration, shard_node};
 
@@ -14,7 +16,7 @@ fn next(index: u32) -> NodeId {
     shard_node(index).successor().unwrap()
 }
 
-fn beats(of: &[NodeId]) -> Vec<Beat> {
+fn beats(of: &[NodeId]) -> Vec<Heartbeat> {
     of.iter().map(|node| replica_beat(*node, &[])).collect()
 }
 
@@ -36,10 +38,10 @@ fn three() -> Registry {
     for node in &nodes {
         let incarnation = 10 + u64::from(node.index());
         let node = *node;
-        let claim = RegistryCommand::Claim { node, incarnation };
+        let claim = RegistryCommand::from(ClaimName { node, incarnation });
         registry.command(&claim).unwrap();
         let registration = replica_registration(node, &[]);
-        let register = RegistryCommand::RegisterNode(registration);
+        let register = RegistryCommand::from(registration);
         registry.command(&register).unwrap();
     }
     reported(&mut registry, 5, &nodes);
@@ -49,11 +51,11 @@ fn three() -> Registry {
 
 fn ask(was: Option<u64>, incarnation: u64) -> RegistryCommand {
     let node = shard_node(0);
-    RegistryCommand::NameSuccessor {
+    RegistryCommand::from(NameSuccessor {
         node,
         was,
         incarnation,
-    }
+    })
 }
 
 fn name_successor(registry: &mut Registry, was: Option<u64>, incarnation: u64) -> Succession {
@@ -80,23 +82,23 @@ fn a_damaged_directory_gets_a_new_name_at_once_and_never_acts_again() {
     );
     for incarnation in [10, 100] {
         let node = shard_node(0);
-        let claim = RegistryCommand::Claim { node, incarnation };
+        let claim = RegistryCommand::from(ClaimName { node, incarnation });
         assert_eq!(registry.refusal(&claim), Refusal::Exists);
     }
-    let again = RegistryCommand::RegisterNode(replica_registration(shard_node(0), &[]));
+    let again = RegistryCommand::from(replica_registration(shard_node(0), &[]));
     assert_eq!(registry.refusal(&again), Refusal::Exists);
     // Under its new name it is there, and takes its place.
     let (node, incarnation) = (next(0), 100);
-    let claim = RegistryCommand::Claim { node, incarnation };
+    let claim = RegistryCommand::from(ClaimName { node, incarnation });
     registry.command(&claim).unwrap();
     let lost = registry.view().lost;
     assert_eq!(lost, [(shard_node(0), next(0))]);
     let found = health(&registry.view()).findings;
     assert!(found.iter().any(|f| f.code == "REPLICA_REBUILDING"));
     reported(&mut registry, 6, &[shard_node(1), shard_node(2), next(0)]);
-    let retire = RegistryCommand::Retire {
+    let retire = RegistryCommand::from(RetireNode {
         node: shard_node(0),
-    };
+    });
     registry.command(&retire).unwrap();
     assert!(registry.view().lost.is_empty());
     assert_eq!(
@@ -121,18 +123,18 @@ fn who_is_not_the_one_that_was_bound_gets_nothing() {
     let mut registry = three();
     assert_eq!(registry.refusal(&ask(Some(99), 100)), Refusal::Exists);
     assert_eq!(registry.refusal(&ask(None, 10)), Refusal::Exists); // nothing is lost
-    let stranger = RegistryCommand::NameSuccessor {
+    let stranger = RegistryCommand::from(NameSuccessor {
         node: shard_node(9),
         was: None,
         incarnation: 1,
-    };
+    });
     assert_eq!(registry.refusal(&stranger), Refusal::NotFound);
     for role in [ProcessRole::Gc, ProcessRole::Blocks] {
-        let command = RegistryCommand::NameSuccessor {
+        let command = RegistryCommand::from(NameSuccessor {
             node: NodeId::new(role, 0),
             was: None,
             incarnation: 1,
-        };
+        });
         assert!(matches!(registry.refusal(&command), Refusal::Invalid(_)));
     }
     // Another directory asks for a place that has been taken already.
@@ -141,9 +143,9 @@ fn who_is_not_the_one_that_was_bound_gets_nothing() {
     // A person has replaced it.
     let mut registry = three();
     reported(&mut registry, 6, &[shard_node(1), shard_node(2)]);
-    let retire = RegistryCommand::Retire {
+    let retire = RegistryCommand::from(RetireNode {
         node: shard_node(0),
-    };
+    });
     registry.command(&retire).unwrap();
     assert_eq!(registry.refusal(&ask(Some(10), 100)), Refusal::Exists);
 }
@@ -152,11 +154,11 @@ fn who_is_not_the_one_that_was_bound_gets_nothing() {
 fn never_two_of_a_group_and_never_without_a_majority() {
     let mut registry = three();
     let node = shard_node(1);
-    let other = RegistryCommand::NameSuccessor {
+    let other = RegistryCommand::from(NameSuccessor {
         node,
         was: Some(11),
         incarnation: 111,
-    };
+    });
     registry.command(&other).unwrap();
     let waits = Succession::Waits(SuccessionWait::Rebuilding(node));
     assert_eq!(name_successor(&mut registry, Some(10), 100), waits);
@@ -164,7 +166,7 @@ fn never_two_of_a_group_and_never_without_a_majority() {
     // The new one has not been heard of yet.
     let waits = Succession::Waits(SuccessionWait::NoMajority(GROUP));
     assert_eq!(name_successor(&mut registry, Some(10), 100), waits);
-    let register = RegistryCommand::RegisterNode(replica_registration(next(1), &[]));
+    let register = RegistryCommand::from(replica_registration(next(1), &[]));
     registry.command(&register).unwrap();
     registry.seconds(2, &beats(&[shard_node(2), next(1)]));
     let first = named(next(0), &[shard_node(0)]);
@@ -183,7 +185,7 @@ fn never_two_of_a_group_and_never_without_a_majority() {
 fn a_disk_that_fails_again_and_again_is_not_filled_again_and_again() {
     let mut registry = three();
     name_successor(&mut registry, Some(10), 100);
-    let register = RegistryCommand::RegisterNode(replica_registration(next(0), &[]));
+    let register = RegistryCommand::from(replica_registration(next(0), &[]));
     registry.command(&register).unwrap();
     let others = [shard_node(1), shard_node(2)];
     // Meanwhile, the next directory is lost, too.
@@ -219,7 +221,7 @@ fn members_are(registry: &mut Registry, version: u64, voters: &[NodeId]) {
 
 fn appears(registry: &mut Registry, node: NodeId) {
     let registration = replica_registration(node, &[]);
-    let register = RegistryCommand::RegisterNode(registration);
+    let register = RegistryCommand::from(registration);
     registry.command(&register).unwrap();
 }
 
@@ -229,7 +231,7 @@ fn itself(count: u32) -> (Registry, Vec<NodeId>) {
     let nodes: Vec<NodeId> = (0..count).map(shuckle).collect();
     for node in nodes.iter().copied() {
         let incarnation = 10 + u64::from(node.index());
-        let claim = RegistryCommand::Claim { node, incarnation };
+        let claim = RegistryCommand::from(ClaimName { node, incarnation });
         registry.command(&claim).unwrap();
         appears(&mut registry, node);
     }
@@ -243,11 +245,11 @@ fn shuckle_succeeds(
     index: u32,
     (was, incarnation): (Option<u64>, u64),
 ) -> Succession {
-    let command = RegistryCommand::NameSuccessor {
+    let command = RegistryCommand::from(NameSuccessor {
         node: shuckle(index),
         was,
         incarnation,
-    };
+    });
     match registry.command(&command).unwrap() {
         RegistryReply::Succession(succession) => succession,
         other => panic!("{other:?}"),
@@ -265,7 +267,7 @@ fn the_registry_names_its_own_processes_one_at_a_time() {
     assert_eq!(shuckle_succeeds(&mut registry, 1, (None, 100)), first);
     for incarnation in [11, 100] {
         let node = shuckle(1);
-        let claim = RegistryCommand::Claim { node, incarnation };
+        let claim = RegistryCommand::from(ClaimName { node, incarnation });
         assert_eq!(registry.refusal(&claim), Refusal::Exists);
     }
     // Until the successor has joined the group, no other registry process may be replaced.
@@ -308,7 +310,7 @@ fn the_registry_gives_up_no_process_that_it_needs() {
     let mut registry = Registry::new();
     for index in 0..3 {
         let (node, incarnation) = (shuckle(index), 10 + u64::from(index));
-        let claim = RegistryCommand::Claim { node, incarnation };
+        let claim = RegistryCommand::from(ClaimName { node, incarnation });
         registry.command(&claim).unwrap();
         appears(&mut registry, node);
     }

@@ -1,14 +1,13 @@
 //! A registry in memory, driven as production drives it.
 
 use eggs_machine::{Command, CommandHeader, Entry, MemoryStore, apply_entry};
-use eggs_proto::registry::{ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{Heartbeat, RegisterNode, ServiceRegistration, ServiceReport};
 use eggs_proto::{
     BlockServiceId, CallError, FailureDomainId, GroupId, NodeId, ProcessRole, Refusal, RequestId,
     ServiceKey, StorageClass, Time, decode, encode,
 };
 use eggs_registry_state::{
-    Beat, ClusterView, Observation, Registration, RegistryCommand, RegistryMachine,
-    RegistryOutcome, STALE_MS,
+    ClusterView, Observation, RegistryCommand, RegistryMachine, RegistryOutcome, STALE_MS,
 };
 
 pub const GIB: u64 = 1 << 30;
@@ -43,9 +42,9 @@ pub fn disk(service: BlockServiceId, domain: u32, class: StorageClass) -> Servic
 }
 
 /// A process with an HDD and a flash disk.
-pub fn blocks_registration(index: u32) -> Registration {
+pub fn blocks_registration(index: u32) -> RegisterNode {
     let first = hdd(index);
-    Registration {
+    RegisterNode {
         node: blocks(index),
         address: format!("127.0.0.1:{}", 20_000 + index),
         groups: vec![],
@@ -60,9 +59,9 @@ pub fn replicas(role: ProcessRole) -> Vec<NodeId> {
     (0..3).map(|index| NodeId::new(role, index)).collect()
 }
 
-pub fn replica_registration(node: NodeId, groups: &[GroupId]) -> Registration {
+pub fn replica_registration(node: NodeId, groups: &[GroupId]) -> RegisterNode {
     let with_members = |group: &GroupId| (*group, replicas(node.role()));
-    Registration {
+    RegisterNode {
         node,
         address: format!("127.0.0.1:{}", 10_000 + node.get() % 1000),
         groups: groups.iter().map(with_members).collect(),
@@ -82,16 +81,16 @@ pub fn report(service: BlockServiceId) -> ServiceReport {
     }
 }
 
-pub fn blocks_beat(index: u32) -> Beat {
-    Beat {
+pub fn blocks_beat(index: u32) -> Heartbeat {
+    Heartbeat {
         node: blocks(index),
         leads: vec![],
         services: vec![report(hdd(index)), report(BlockServiceId(hdd(index).0 + 1))],
     }
 }
 
-pub fn replica_beat(node: NodeId, leads: &[GroupId]) -> Beat {
-    Beat {
+pub fn replica_beat(node: NodeId, leads: &[GroupId]) -> Heartbeat {
+    Heartbeat {
         node,
         leads: leads.to_vec(),
         services: vec![],
@@ -108,7 +107,7 @@ impl Registry {
     }
 
     /// Sixteen failure domains, three replicas of everything, everybody heard of.
-    pub fn healthy() -> (Self, Vec<Beat>) {
+    pub fn healthy() -> (Self, Vec<Heartbeat>) {
         let mut registry = Self::new();
         let shards: Vec<GroupId> = (0..256).map(GroupId).collect();
         let roles = [
@@ -148,9 +147,8 @@ impl Registry {
     }
 
     /// Registers; panics on a refusal.
-    pub fn register(&mut self, registration: Registration) {
-        self.command(&RegistryCommand::RegisterNode(registration))
-            .unwrap();
+    pub fn register(&mut self, registration: RegisterNode) {
+        self.command(&RegistryCommand::from(registration)).unwrap();
     }
 
     pub fn refusal(&mut self, command: &RegistryCommand) -> Refusal {
@@ -160,7 +158,7 @@ impl Registry {
         }
     }
 
-    pub fn observe(&mut self, elapsed_ms: u64, beats: Vec<Beat>) {
+    pub fn observe(&mut self, elapsed_ms: u64, beats: Vec<Heartbeat>) {
         self.clock += elapsed_ms;
         let observation = Observation {
             term: self.term,
@@ -173,7 +171,7 @@ impl Registry {
     }
 
     /// Time goes by while only `beats` are heard, once a second.
-    pub fn seconds(&mut self, seconds: u64, beats: &[Beat]) {
+    pub fn seconds(&mut self, seconds: u64, beats: &[Heartbeat]) {
         for _ in 0..seconds {
             self.observe(1000, beats.to_vec());
         }

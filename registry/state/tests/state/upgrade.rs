@@ -1,7 +1,7 @@
 //! Programs of processes, and the level of the cluster.
 
 use eggs_machine::{ApplyContext, Fault, MemoryStore, StateMachine};
-use eggs_proto::registry::RegistryReply;
+use eggs_proto::registry::{RegistryReply, ReportProgram, RetireNode};
 use eggs_proto::upgrade::{Admission, ProgramVersion, UpgradeStep};
 use eggs_proto::{FeatureLevel, LevelRange, NodeId, Refusal, Time};
 use eggs_registry_state::{RegistryCommand, RegistryMachine, upgrade_status};
@@ -19,7 +19,7 @@ fn program(oldest: u32, newest: u32) -> ProgramVersion {
 }
 
 fn report(registry: &mut Registry, node: NodeId, program: ProgramVersion) -> Admission {
-    match registry.command(&RegistryCommand::NoteProgram { node, program }) {
+    match registry.command(&RegistryCommand::from(ReportProgram { node, program })) {
         Ok(RegistryReply::Admission(admission)) => admission,
         other => panic!("{other:?}"),
     }
@@ -83,7 +83,7 @@ fn a_program_that_does_not_support_the_level_is_refused_by_name() {
     }
     registry.register(blocks_registration(1));
     // A process that reports no program has one of the first level.
-    let silent = RegistryCommand::RegisterNode(blocks_registration(2));
+    let silent = RegistryCommand::from(blocks_registration(2));
     assert_eq!(registry.refusal(&silent), Refusal::Unsupported);
 }
 
@@ -107,7 +107,7 @@ fn a_process_that_is_gone_does_not_hold_up_an_upgrade() {
     let mut registry = Registry::new();
     registry.register(blocks_registration(1));
     assert_eq!(registry.refusal(&raise(2)), Refusal::Unsupported);
-    let retire = RegistryCommand::Retire { node: blocks(1) };
+    let retire = RegistryCommand::from(RetireNode { node: blocks(1) });
     registry.command(&retire).unwrap();
     registry.command(&raise(2)).unwrap();
 }

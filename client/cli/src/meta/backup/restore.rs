@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
 use eggs_proto::meta::{MetaReply, MetaRequest, RestoreState, RestoreStep};
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::{RegistryRequest, SetQuota, SetServiceState};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{CallError, GroupId};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -278,27 +278,20 @@ impl RestoreContext<'_> {
     /// Restores identities and quotas. A quota that the registry has stays.
     async fn set_rights(&self, image: &BackupImage) -> Result<(), VerbFailure> {
         let (client, map) = (&self.client, self.client.map());
-        let identities =
-            image
-                .identities
-                .iter()
-                .map(|issued| RegistryRequest::ChangeCertificates {
-                    id: client.next_request_id(),
-                    change: eggs_proto::authority::CertificateChange::RestoreIdentity(
-                        issued.clone(),
-                    ),
-                });
+        let identities = image.identities.iter().map(|issued| {
+            eggs_proto::authority::CertificateChange::RestoreIdentity(issued.clone())
+        });
         let missing = image
             .quotas
             .iter()
             .filter(|quota| map.quotas.iter().all(|set| set.dir != quota.dir));
-        let quotas = missing.map(|quota| RegistryRequest::SetQuota {
-            id: client.next_request_id(),
+        let quotas = missing.map(|quota| SetQuota {
             dir: quota.dir,
             limits: Some(quota.limits),
         });
-        for request in identities.chain(quotas) {
-            let set = client.registry::<()>(request).await;
+        let identities = identities.map(RegistryRequest::from);
+        for request in identities.chain(quotas.map(RegistryRequest::from)) {
+            let set = client.registry(request).await;
             set.map_err(|error| VerbFailure::remote("restore", "identities and quotas", &error))?;
         }
         Ok(())
@@ -325,8 +318,7 @@ impl RestoreContext<'_> {
             };
             let given: Result<(), String> = match parse_service(&disk.disk) {
                 Ok(service) => {
-                    let id = self.client.next_request_id();
-                    let request = RegistryRequest::SetServiceState { id, service, state };
+                    let request = SetServiceState { service, state };
                     let set: Result<(), ClientError> = self.client.registry(request).await;
                     set.map_err(|error| error.to_string())
                 }

@@ -8,7 +8,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use eggs_client::Client;
 use eggs_proto::image::{Digester, PieceId, for_each_row};
 use eggs_proto::meta::PinnedGroup;
-use eggs_proto::registry::RegistryRequest;
+use eggs_proto::registry::{GetSettings, ListIdentities};
 use eggs_proto::settings::{ClusterSettings, SettingChange};
 use eggs_proto::{GroupId, NodeId, ServiceState};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -51,7 +51,7 @@ pub(crate) async fn take(
     // Before the cut, so that the image has each locked directory.
     let locks = fetch_settings(client).await?.retention_locks.0;
     let quotas = client.map().quotas.clone();
-    let identities = client.registry(RegistryRequest::Identities).await;
+    let identities = client.registry(ListIdentities).await;
     let identities =
         identities.map_err(|error| VerbFailure::remote("list", "the identities", &error))?;
     let pin = draw(client);
@@ -123,7 +123,7 @@ async fn has_backup(client: &Client) -> Result<bool, VerbFailure> {
 }
 
 async fn fetch_settings(client: &Client) -> Result<ClusterSettings, VerbFailure> {
-    let settings = client.registry::<ClusterSettings>(RegistryRequest::Settings);
+    let settings = client.registry(GetSettings);
     let failed = |error| VerbFailure::remote("read", "the settings", &error);
     settings.await.map_err(failed)
 }

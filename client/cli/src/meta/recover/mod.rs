@@ -13,7 +13,6 @@ use std::time::{Duration, Instant, SystemTime};
 
 use eggs_cluster::ClusterClient;
 use eggs_proto::recovery::{RecoveryPlan, RecoveryStep};
-use eggs_proto::registry::RegistryRequest;
 use eggs_proto::{NodeId, ProcessRole, Time};
 use serde_json::json;
 
@@ -171,8 +170,8 @@ async fn complete(
 ) -> Result<ExitStatus, VerbFailure> {
     let (client, format) = (&context.client, context.format);
     let failed = |error| VerbFailure::remote("ask", "the registry", &error);
-    let (id, noted) = (client.next_request_id(), plan.clone());
-    let noting = client.registry::<()>(RegistryRequest::NoteRecovery { id, plan: noted });
+    let noted = plan.clone();
+    let noting = client.registry(noted);
     noting.await.map_err(failed)?;
     hold_collection(client).await?;
     let map = client.refresh_map().await.map_err(failed)?;

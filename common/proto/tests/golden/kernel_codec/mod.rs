@@ -7,7 +7,7 @@ use std::path::Path;
 
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
-use eggs_proto::registry::{RegistryReply, RegistryRequest};
+use eggs_proto::registry::{RegistryCall, RegistryReply, RegistryRequest};
 use eggs_proto::shard::*;
 use eggs_proto::*;
 use expect_test::expect_file;
@@ -17,7 +17,8 @@ use c_source::{CSource, CodecUse};
 
 /// The messages that the kernel client sends, each with the variants that it uses.
 const SENT: &[(&str, &str)] = &[
-    ("RegistryRequest", "Map"),
+    ("RegistryRequest", "GetMap"),
+    ("RegistryCall", ""),
     ("BlockRequest", "Read ReadKnown Write"),
     (
         "ShardRequest",
@@ -79,7 +80,7 @@ fn the_kernel_codec_is_current() {
         EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
         ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest
-        RegistryReply CallError
+        RegistryCall RegistryReply CallError
     }
     let registry = tracer.registry_unchecked();
     let mut source = CSource::new(&registry, &traced);

@@ -1,7 +1,7 @@
 //! The other processes of a cluster, as the registry sees them.
 
 use eggs_cluster::{ClusterClient, Condition, Member, announce};
-use eggs_proto::registry::{ServiceRegistration, ServiceReport};
+use eggs_proto::registry::{ClaimName, ServiceRegistration, ServiceReport};
 use eggs_proto::{
     BlockServiceId, FailureDomainId, GroupId, NodeId, ProcessRole, ServiceKey, StorageClass,
 };
@@ -110,7 +110,16 @@ pub fn whole(left_out: &[&str]) -> Vec<(Member, Condition)> {
 pub async fn bind(registry: &ClusterClient, node: NodeId) {
     match node.role() {
         ProcessRole::Shard | ProcessRole::Cdc => {
-            assert!(registry.claim(node, 1, PATIENCE).await.unwrap());
+            registry
+                .registry(
+                    ClaimName {
+                        node,
+                        incarnation: 1,
+                    },
+                    PATIENCE,
+                )
+                .await
+                .unwrap();
         }
         ProcessRole::Registry | ProcessRole::Blocks | ProcessRole::Gc | ProcessRole::Client => {}
     }

@@ -105,31 +105,7 @@ impl DashboardGrant {
     }
 }
 
-/// A request about tokens. All but `IssueCode` are for servers only.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum DashboardRequest {
-    /// Makes a token a sign-in code with the role of the caller. → `Grant`
-    IssueCode(TokenHash),
-    /// Exchanges a code for a session. `NotFound` unless the code is valid. → `Grant`
-    SignIn(CodeExchange),
-    /// Ends a session. A repeat is fine. → `Done`
-    SignOut(TokenHash),
-    /// What a token grants. Linearizable. `NotFound` unless it is valid. → `Grant`
-    Verify(TokenHash),
-    /// Makes a token one for metrics. `Exists` if the name is taken. → `Grant`
-    IssueMetricsToken {
-        /// Its name.
-        name: String,
-        /// The token.
-        token: TokenHash,
-    },
-    /// Revokes the token for metrics that has this name. → `Done`
-    RevokeMetricsToken(String),
-    /// All tokens for metrics, the oldest first. → `Grants`
-    MetricsTokens,
-}
-
-/// A code, and the session that replaces it.
+/// Exchanges a sign-in code for a session. Refused with `NotFound` unless the code is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CodeExchange {
     /// The code.

@@ -3,8 +3,8 @@
 //! **Invariant:** the next step depends only on the state of the group. So another client can
 //! continue an interrupted move.
 
-use crate::meta::{MemberStep, ReplicaInfo};
-use crate::{GroupId, NodeId};
+use eggs_proto::meta::{MemberStep, ReplicaInfo};
+use eggs_proto::{GroupId, NodeId};
 
 /// The move of a replica to another process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,7 +66,7 @@ pub fn next_to_add(info: &ReplicaInfo, add: NodeId) -> Next {
 
 #[cfg(test)]
 mod tests {
-    use crate::ProcessRole;
+    use eggs_proto::ProcessRole;
 
     use super::*;
 

@@ -1,0 +1,142 @@
+//! Requests by which a process gets its name, joins the cluster and leaves it.
+
+use serde::{Deserialize, Serialize};
+
+use super::disks::{ServiceRegistration, ServiceReport};
+use crate::activity::ProcessDescription;
+use crate::upgrade::ProgramVersion;
+use crate::{Epoch, GroupId, NodeId, Time};
+
+/// Reports the version of a process before it registers. The reply says whether it may run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportProgram {
+    /// The process.
+    pub node: NodeId,
+    /// Its version and feature levels.
+    pub program: ProgramVersion,
+}
+
+/// Registers a process that has started or changed its address.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RegisterNode {
+    /// The process.
+    pub node: NodeId,
+    /// IP address and port at which it serves.
+    pub address: String,
+    /// Groups that it replicates, with all their members.
+    pub groups: Vec<(GroupId, Vec<NodeId>)>,
+    /// Disks that it serves.
+    pub services: Vec<ServiceRegistration>,
+}
+
+/// Reports where a process runs. Refused with `NotFound` until the process has registered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DescribeNode {
+    /// The process.
+    pub node: NodeId,
+    /// Its host and its drives.
+    pub description: ProcessDescription,
+}
+
+/// Reports where a process serves its metrics.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportMetricsAddress {
+    /// The process.
+    pub node: NodeId,
+    /// IP address and port; `None` if it serves no metrics.
+    pub address: Option<String>,
+}
+
+/// Reports that a process is alive. The leader replicates heartbeats in batches. Refused with
+/// `NotFound` if the process has to register again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Heartbeat {
+    /// The process.
+    pub node: NodeId,
+    /// Groups that it leads.
+    pub leads: Vec<GroupId>,
+    /// Space and errors of its disks.
+    pub services: Vec<ServiceReport>,
+}
+
+/// Saves the sender of a heartbeat from polling for the map and the date. The leader omits it while
+/// it cannot confirm its leadership or the date.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeartbeatAck {
+    /// The current epoch of the cluster map.
+    pub epoch: Epoch,
+    /// The current version of its fill levels.
+    pub fill_epoch: Epoch,
+    /// The date of the cluster.
+    pub date: Time,
+}
+
+/// Binds the name of a metadata process to one data directory, permanently. Idempotent. Refused
+/// with `Exists` if another directory has the name, or if the process has retired.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClaimName {
+    /// The process.
+    pub node: NodeId,
+    /// The random number that identifies its data directory.
+    pub incarnation: u64,
+}
+
+/// Repeats a claim that a registry accepted earlier. Refused with `NotFound` if this registry does
+/// not know the process: it is a different registry, or it has lost its data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ConfirmName(pub ClaimName);
+
+/// Requests a new name for a metadata process whose data directory is lost or damaged. The old name
+/// is never used again. Idempotent. Refused with `NotFound` if the old name was never claimed, and
+/// with `Exists` if the operator has replaced the process or `was` is not its last directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NameSuccessor {
+    /// The process, or any of its predecessors.
+    pub node: NodeId,
+    /// The incarnation of the damaged directory; `None` if the directory is missing.
+    pub was: Option<u64>,
+    /// The incarnation of the new directory.
+    pub incarnation: u64,
+}
+
+/// Removes a process from the map, and blocks its name permanently. Idempotent. Refused with
+/// `NotEmpty` while the process is a voter of a group.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetireNode {
+    /// The process.
+    pub node: NodeId,
+}
+
+/// Whether a process whose directory is lost may take its own place under a new name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Succession {
+    /// It may.
+    Named {
+        /// Its new name.
+        node: NodeId,
+        /// Those whose place it takes in their groups, and who then retire. Ascending.
+        places: Vec<NodeId>,
+    },
+    /// Not yet; nothing has changed.
+    Waits(SuccessionWait),
+}
+
+/// Why a process has to wait for its new name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum SuccessionWait {
+    /// Somebody acts as it.
+    #[error("{0} was heard of a moment ago")]
+    Heard(NodeId),
+    /// Too few of the other replicas of a group are heard of to have a majority without it.
+    #[error("the other replicas of {0} are no majority that is heard of")]
+    NoMajority(GroupId),
+    /// Another replica of one of its groups is being rebuilt.
+    #[error("{0} is being rebuilt, and one replica of a group is rebuilt at a time")]
+    Rebuilding(NodeId),
+    /// It took a place a short time ago.
+    #[error("it lost its disk a short time ago already; it may try again in {ms} ms")]
+    TooSoon {
+        /// Milliseconds left.
+        ms: u64,
+    },
+}

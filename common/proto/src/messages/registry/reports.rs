@@ -1,0 +1,137 @@
+//! Periodic reports of servers about their replicas, load, background work and clocks.
+
+use serde::{Deserialize, Serialize};
+
+use crate::activity::ActivityReport;
+use crate::clock::{ClockSample, ClockSkew};
+use crate::meta::GroupMembers;
+use crate::replicas::ReplicaReport;
+use crate::work::{WorkKind, WorkProgress};
+use crate::{NodeId, Scheme, StorageClass};
+
+/// Reports the committed voters of groups. The registry keeps the newer membership of each group,
+/// and returns those that the sender lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportMembers {
+    /// The process.
+    pub node: NodeId,
+    /// The groups that it replicates.
+    pub groups: Vec<GroupMembers>,
+}
+
+/// Reports the condition of the replicas of a process. It replaces the last report.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportReplicas {
+    /// The process.
+    pub node: NodeId,
+    /// The position of its log store, and its unhealthy replicas.
+    pub report: ReplicaReport,
+}
+
+/// Returns the last position that a process has reported for its log store.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetStorePosition {
+    /// The process.
+    pub node: NodeId,
+}
+
+/// Reports the free space on the metadata disk of a process.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportSpace {
+    /// The process.
+    pub node: NodeId,
+    /// Free space and its level.
+    pub report: SpaceReport,
+}
+
+/// Reports the erasure schemes that the shards of a process have used recently.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportSchemes {
+    /// The process.
+    pub node: NodeId,
+    /// Each scheme once, at most [`SCHEMES_MAX`].
+    pub in_use: Vec<SchemeInUse>,
+}
+
+/// Reports the schemes of the root directory's new extent policy, which replace all others. A shard
+/// reports the schemes of other policies again with their next write.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplaceSchemes(pub ReportSchemes);
+
+/// Reports recent load, which the leader sums in memory. Refused with `NotFound` until the process
+/// has sent its description.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportActivity {
+    /// The process.
+    pub node: NodeId,
+    /// Its traffic, latencies and clients.
+    pub report: ActivityReport,
+}
+
+/// Reports a collector's progress, which the leader keeps in memory. Returns the state of all work.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportWork {
+    /// The collector.
+    pub node: NodeId,
+    /// Each kind once.
+    pub progress: Vec<(WorkKind, WorkProgress)>,
+}
+
+/// Reads the wall clock of the replica that receives the request. It needs no leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetClock;
+
+/// Like [`GetClock`], and reports the sender's own clock skew.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReportClock {
+    /// The process.
+    pub node: NodeId,
+    /// `None` if its clock is correct.
+    pub skew: Option<ClockSkew>,
+}
+
+/// What one replica of the registry knows about clocks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockReading {
+    /// Its own clock.
+    pub sample: ClockSample,
+    /// The processes that have reported a wrong clock. Empty in the reply to [`ReportClock`].
+    pub skewed: Vec<(NodeId, ClockSkew)>,
+}
+
+/// Most ways to store blocks that are told at once: more than the policies of any cluster use.
+pub const SCHEMES_MAX: usize = 64;
+
+/// A way in which blocks are stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct SchemeInUse {
+    /// On these disks.
+    pub class: StorageClass,
+    /// As these blocks.
+    pub scheme: Scheme,
+}
+
+/// How much space a process has for metadata.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub enum SpaceLevel {
+    /// Enough.
+    #[default]
+    Ample,
+    /// What makes metadata grow is refused where a majority is no better.
+    Low,
+    /// The reserve is used up, too.
+    Critical,
+}
+
+/// The disk of a process that holds metadata.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SpaceReport {
+    /// The verdict.
+    pub level: SpaceLevel,
+    /// Bytes that are left, the reserve included.
+    pub available_bytes: u64,
+    /// Bytes of the disk.
+    pub capacity_bytes: u64,
+}

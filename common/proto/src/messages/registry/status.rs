@@ -1,0 +1,85 @@
+//! Queries about the whole cluster: its map, health and background work.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Epoch;
+
+/// Fetches the cluster map from any replica. Linearizable. The reply is `Unchanged`, `MapChanges`,
+/// or the first page as `Map` if the caller has no map or a very old one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetMap {
+    /// The epoch of the caller's map.
+    pub known: Option<Epoch>,
+    /// The version of the caller's fill levels, if it wants newer ones.
+    pub known_fills: Option<Epoch>,
+}
+
+/// Returns what the receiving replica has applied. It needs no leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetLastKnown;
+
+/// Returns the health findings.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetHealth;
+
+/// Returns the numbers of damaged files, and the time of the last scrub.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetDataStatus;
+
+/// Returns the state of each kind of background work.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListWork;
+
+/// Returns the feature level of the cluster, and the versions of all processes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GetUpgradeStatus;
+
+/// Returns the processes that a recovery has left out and that are not replaced yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ListLostProcesses;
+
+/// How bad something is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Severity {
+    /// Fine.
+    Ok,
+    /// Redundancy is reduced; everything works.
+    Degraded,
+    /// Something does not work.
+    Down,
+}
+
+/// One finding about the cluster's health.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HealthFinding {
+    /// Stable code, as in `BLOCK_SERVICE_STALE`.
+    pub code: String,
+    /// How bad.
+    pub severity: Severity,
+    /// What is wrong.
+    pub what: String,
+    /// What it affects.
+    pub affects: String,
+    /// The next command to type.
+    pub remedy: String,
+}
+
+/// The health of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HealthReport {
+    /// The worst of all findings.
+    pub severity: Severity,
+    /// The worst first.
+    pub findings: Vec<HealthFinding>,
+}
+
+impl HealthReport {
+    /// Sorts the findings, worst first.
+    pub fn of(mut findings: Vec<HealthFinding>) -> Self {
+        findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
+        let severity = findings
+            .first()
+            .map_or(Severity::Ok, |finding| finding.severity);
+        Self { severity, findings }
+    }
+}

@@ -1,0 +1,99 @@
+//! Requests about disks: keys, states, latencies and damage.
+
+use std::time::Instant;
+
+use eggs_host::not_read;
+use eggs_proto::ProcessRole::{Blocks, Gc, Shard};
+use eggs_proto::location::{REVIEWS_MAX, ReviewProgress};
+use eggs_proto::registry::{
+    GetKeys, ListDamageReporters, ListDisks, ListReviews, ReportDamage, ReportLatencies,
+    SetServiceState,
+};
+use eggs_proto::{CallResult, NAMED_ENTRIES_MAX, PAGE_DISKS_MAX};
+use eggs_registry_state::{SERVICES_PER_NODE_MAX, reviews, service_keys};
+
+use crate::operation::{AuditEntry, Caller, Operation, RequestContext, SERVERS, check_length};
+use crate::view_cache::SharedView;
+
+impl Operation for GetKeys {
+    const CALLER: Caller<Self> = Caller::Role(&[Shard]);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        check_length(&self.services, NAMED_ENTRIES_MAX)?;
+        cx.read(|store| service_keys(store, self.services)).await
+    }
+}
+
+impl Operation for SetServiceState {
+    const CALLER: Caller<Self> = Caller::Authority;
+
+    fn audit_entry(&self) -> Option<AuditEntry> {
+        let subject = format!("{} {:?}", self.service, self.state);
+        Some(AuditEntry::new("set disk state", subject))
+    }
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        tracing::info!(service = %self.service, state = ?self.state, "state of a disk is set by hand");
+        cx.propose(self).await
+    }
+}
+
+impl Operation for ListDisks {
+    const CALLER: Caller<Self> = Caller::Unrestricted;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let ready = cx.replica.group.ready_to_read(cx.deadline).await;
+        ready.map_err(not_read)?;
+        let page = cx.replica.answer_from_view(move |SharedView { view, .. }| {
+            view.disks_after(self.after).take(PAGE_DISKS_MAX).collect()
+        });
+        page.await
+    }
+}
+
+impl Operation for ListReviews {
+    const CALLER: Caller<Self> = Caller::Unrestricted;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let all = cx.read(reviews).await?;
+        Ok(all.into_iter().take(REVIEWS_MAX).collect())
+    }
+}
+
+impl Operation for ReviewProgress {
+    const CALLER: Caller<Self> = Caller::Role(&[Gc]);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        cx.propose_without_id(self.into()).await
+    }
+}
+
+impl Operation for ReportLatencies {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        check_length(&self.disks, SERVICES_PER_NODE_MAX)?;
+        cx.replica.accept_reporter(self.node, &[])?;
+        cx.replica.paces.put(self.node, self.disks);
+        Ok(())
+    }
+}
+
+impl Operation for ReportDamage {
+    const CALLER: Caller<Self> = Caller::Itself(&[Blocks], |it| it.0);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        cx.replica.accept_reporter(self.0, &[])?;
+        cx.replica.damage.put(self.0, Instant::now());
+        Ok(())
+    }
+}
+
+impl Operation for ListDamageReporters {
+    const CALLER: Caller<Self> = Caller::Role(&[Gc]);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        cx.replica.require_leader()?;
+        Ok(cx.replica.damage.recent(Instant::now()))
+    }
+}

@@ -1,0 +1,108 @@
+//! Requests for the cluster map, which any replica answers (ADR 88).
+
+use bytes::Bytes;
+use eggs_host::not_read;
+use eggs_machine::{Fault, StoreRead};
+use eggs_proto::registry::{GetMap, RegistryReply};
+use eggs_proto::{AccessRight, CallError, CallResult, MapPart, NAMED_ENTRIES_MAX, Quota};
+use eggs_registry_state::{fill_epoch, map_changes, map_version, named_entries};
+
+use crate::map_replies::MapVersion;
+use crate::operation::{Caller, EncodedReply, Operation, RequestContext, check_length};
+use crate::replica::{Replica, unreadable};
+
+/// A restricted client sees only the quotas of its own directories.
+impl Operation<EncodedReply> for GetMap {
+    const CALLER: Caller<Self> = Caller::Anyone;
+    const IS_FORWARDED: bool = false;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<EncodedReply> {
+        let Self { known, known_fills } = self;
+        let (replica, identity) = (cx.replica, cx.peer.identity.clone());
+        let is_shown = move |quota: &Quota| {
+            (identity.as_ref()).is_none_or(|it| it.grants(quota.dir, AccessRight::Read))
+        };
+        let group = &replica.group;
+        let point = group.ready_to_read_anywhere(cx.deadline).await;
+        let changes = group.read_at(point.map_err(not_read)?, |store| match known {
+            Some(known) => encoded_changes(replica, store, (known, known_fills), &is_shown),
+            None => Ok(None),
+        });
+        let changes = changes.ok_or_else(being_replaced)?;
+        if let Some(reply) = changes.map_err(unreadable)? {
+            return Ok(EncodedReply(reply));
+        }
+        let whole = replica.answer_from_view(move |shared| {
+            let whole = || {
+                let mut map = shared.view.map.first_page();
+                map.quotas.retain(&is_shown);
+                encode_reply(RegistryReply::Map(map))
+            };
+            if shared.view.map.quotas.iter().all(&is_shown) {
+                shared.map_reply.get_or_init(whole).clone()
+            } else {
+                whole()
+            }
+        });
+        whole.await.map(EncodedReply)
+    }
+}
+
+/// Returns `None` if the peer needs the whole map.
+fn encoded_changes(
+    replica: &Replica,
+    store: &dyn StoreRead,
+    known: MapVersion,
+    is_shown: &impl Fn(&Quota) -> bool,
+) -> Result<Option<Bytes>, Fault> {
+    let fills = known.1.map(|_| fill_epoch(store)).transpose()?;
+    let current = (map_version(store)?.0, fills);
+    if known == current {
+        return Ok(Some(encode_reply(RegistryReply::Unchanged)));
+    }
+    if let Some(reply) = replica.map_replies.get((known, current)) {
+        return Ok(Some(reply));
+    }
+    let Some(mut changes) = map_changes(store, known.0, known.1)? else {
+        return Ok(None);
+    };
+    let is_for_all = changes.quotas.is_none();
+    (changes.quotas.iter_mut()).for_each(|all| all.retain(is_shown));
+    let reply = encode_reply(RegistryReply::MapChanges(changes));
+    if is_for_all {
+        replica.map_replies.put((known, current), reply.clone());
+    }
+    Ok(Some(reply))
+}
+
+impl Operation for MapPart {
+    const CALLER: Caller<Self> = Caller::Anyone;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let replica = cx.replica;
+        let point = replica.group.ready_to_read_anywhere(cx.deadline).await;
+        let point = point.map_err(not_read)?;
+        match self {
+            Self::After { node, service } => {
+                let page =
+                    replica.answer_from_view(move |it| it.view.map.page_after(node, service));
+                page.await
+            }
+            Self::Named { nodes, services } => {
+                check_length(&nodes, NAMED_ENTRIES_MAX)?;
+                check_length(&services, NAMED_ENTRIES_MAX)?;
+                let read =
+                    (replica.group).read_at(point, |it| named_entries(it, &nodes, &services));
+                read.ok_or_else(being_replaced)?.map_err(unreadable)
+            }
+        }
+    }
+}
+
+fn being_replaced() -> CallError {
+    CallError::Unavailable("a checkpoint is being installed".into())
+}
+
+fn encode_reply(reply: RegistryReply) -> Bytes {
+    EncodedReply::from(reply).0
+}

@@ -1,0 +1,179 @@
+//! Requests by which a process gets its name, joins the cluster and leaves it.
+
+use std::time::{Duration, Instant};
+
+use eggs_proto::location::{ClaimVerdicts, LocationClaim, LocationVerdict};
+use eggs_proto::registry::{
+    ClaimName, ConfirmName, DescribeNode, Heartbeat, HeartbeatAck, NameSuccessor, RegisterNode,
+    ReportMetricsAddress, ReportProgram, RetireNode, Succession,
+};
+use eggs_proto::upgrade::Admission;
+use eggs_proto::{CallError, CallResult, NodeId, Refusal};
+use eggs_registry_state::{
+    GROUPS_MAX, SERVICES_PER_NODE_MAX, fill_epoch, is_bound, is_granted, map_version,
+};
+
+use crate::config::UnknownProcess;
+use crate::operation::{
+    AuditEntry, Caller, METADATA_SERVERS, Operation, RequestContext, SERVERS, check_length,
+};
+
+/// A heartbeat waits at most this long for a quorum to confirm the leader.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(100);
+
+impl Operation for ReportProgram {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let (node, version) = (self.node, self.program.version.clone());
+        let admission = cx.propose(self).await?;
+        if let Admission::WrongLevel { level, .. } = &admission {
+            tracing::warn!(%node, version, %level, "a process is refused: its program does not support the level of the cluster");
+        }
+        Ok(admission)
+    }
+}
+
+impl Operation for RegisterNode {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        let (node, address) = (self.node, self.address.clone());
+        // Shards and the CDC claim their names before they register. Registry processes are bound
+        // once the registry works, and the other roles have no replicas.
+        if METADATA_SERVERS.contains(&node.role()) {
+            require_bound(cx, node).await?;
+        }
+        let outcome = cx.propose(self).await;
+        match &outcome {
+            Ok(()) => tracing::info!(%node, address, "process registered"),
+            Err(CallError::Refused(refusal)) => {
+                tracing::warn!(%node, address, %refusal, "registration refused");
+            }
+            Err(_) => {} // the process retries
+        }
+        outcome
+    }
+}
+
+impl Operation for DescribeNode {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        cx.propose(self).await
+    }
+}
+
+impl Operation for ReportMetricsAddress {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        cx.propose(self).await
+    }
+}
+
+impl Operation for Heartbeat {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    fn caller(&self) -> Caller<Self> {
+        match self.leads[..] {
+            [] => Self::CALLER,
+            _ => Caller::Itself(METADATA_SERVERS, |it| it.node),
+        }
+    }
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        check_length(&self.leads, GROUPS_MAX)?;
+        check_length(&self.services, SERVICES_PER_NODE_MAX)?;
+        cx.replica.accept_reporter(self.node, &self.services)?;
+        cx.replica.beats.put(self);
+        let deadline = cx.deadline.min(Instant::now() + CONFIRM_TIMEOUT);
+        let cx = RequestContext { deadline, ..*cx };
+        let epochs = cx.read(|store| Ok((map_version(store)?.0, fill_epoch(store)?)));
+        let confirmed = epochs.await.ok().zip(eggs_rpc::clock::agreed_date());
+        Ok(confirmed.map(|((epoch, fill_epoch), date)| HeartbeatAck {
+            epoch,
+            fill_epoch,
+            date,
+        }))
+    }
+}
+
+/// Most claims repeat an earlier one, and cost no log entry.
+impl Operation for LocationClaim {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        if cx.read(|store| is_granted(store, &self)).await? {
+            return Ok(ClaimVerdicts::granted(&self));
+        }
+        let (node, address) = (self.node, self.address.clone());
+        let verdicts: ClaimVerdicts = cx.propose(self).await?;
+        if let LocationVerdict::Copy(holder) = &verdicts.process {
+            tracing::warn!(%node, address, original = holder.address, "a copy of a process is refused");
+        }
+        Ok(verdicts)
+    }
+}
+
+impl Operation for ClaimName {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        cx.propose(self).await
+    }
+}
+
+impl Operation for ConfirmName {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.0.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        match cx.replica.unknown_process {
+            UnknownProcess::Accept => {}
+            UnknownProcess::Refuse => require_bound(cx, self.0.node).await?,
+        }
+        cx.propose(self.0).await
+    }
+}
+
+impl Operation for NameSuccessor {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let (lost, outcome) = (self.node, cx.propose(self).await);
+        match &outcome {
+            Ok(Succession::Named { node, .. }) => {
+                tracing::warn!(%lost, %node, "a process has lost its directory and is rebuilt under a new name");
+            }
+            Ok(Succession::Waits(_)) => {}
+            Err(error) => tracing::debug!(%lost, %error, "no new name"),
+        }
+        outcome
+    }
+}
+
+impl Operation for RetireNode {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    fn audit_entry(&self) -> Option<AuditEntry> {
+        Some(AuditEntry::new("retire process", self.node))
+    }
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        tracing::info!(node = %self.node, "a process retires");
+        cx.propose(self).await
+    }
+}
+
+/// Refuses a process whose name only another registry can have bound.
+async fn require_bound(cx: &RequestContext<'_>, node: NodeId) -> CallResult<()> {
+    if cx.read(|store| is_bound(store, node)).await? {
+        return Ok(());
+    }
+    tracing::warn!(
+        %node,
+        "a process was bound by a registry that is not this one, and is refused: this one may have been founded because \
+         the disks of another were missing. If those are lost, start the registry with --found-anew"
+    );
+    Err(CallError::Refused(Refusal::NotFound))
+}

@@ -1,0 +1,185 @@
+//! Periodic reports of servers. A report that repeats the stored state costs no log entry.
+
+use std::time::Instant;
+
+use eggs_machine::LogClock;
+use eggs_proto::ProcessRole::{Gc, Shard};
+use eggs_proto::clock::ClockSample;
+use eggs_proto::damage::DataNews;
+use eggs_proto::registry::{
+    ClockReading, GetClock, GetStorePosition, ListWork, ReplaceSchemes, ReportActivity,
+    ReportClock, ReportMembers, ReportReplicas, ReportSchemes, ReportSpace, ReportWork,
+    SCHEMES_MAX, SpaceLevel,
+};
+use eggs_proto::replicas::TROUBLES_MAX;
+use eggs_proto::{CallError, CallResult, InvalidArgument, Refusal};
+use eggs_registry_state::{
+    GROUPS_MAX, RegistryCommand, is_described, is_news, members, replica_report, schemes_need_note,
+    space_of,
+};
+
+use crate::operation::{
+    Caller, METADATA_SERVERS, Operation, RequestContext, SERVERS, check_length,
+};
+use crate::replica::Replica;
+
+impl Operation for ReportMembers {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        check_length(&self.groups, GROUPS_MAX)?;
+        let compared = cx.read(|store| {
+            let (mut news, mut newer) = (Vec::new(), Vec::new());
+            for reported in self.groups {
+                match members(store, reported.group)? {
+                    Some(known) if known.version == reported.version => {}
+                    Some(known) if known.version > reported.version => newer.push(known),
+                    Some(_) | None => news.push(reported),
+                }
+            }
+            Ok((news, newer))
+        });
+        let (news, newer) = compared.await?;
+        if !news.is_empty() {
+            tracing::info!(node = %self.node, groups = news.len(), "members of groups have changed");
+            cx.propose::<()>(RegistryCommand::NoteMembers(news)).await?;
+        }
+        Ok(newer)
+    }
+}
+
+impl Operation for ReportReplicas {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        let report = &self.report;
+        check_length(&report.troubles, TROUBLES_MAX)?;
+        check_length(&report.equal, TROUBLES_MAX)?;
+        let known = cx.read(|store| replica_report(store, self.node)).await?;
+        let has_no_news = known.troubles == report.troubles && known.equal == report.equal;
+        if has_no_news && known.position == report.position.or(known.position) {
+            return Ok(());
+        }
+        cx.propose_without_id(self.into()).await
+    }
+}
+
+impl Operation for GetStorePosition {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let known = cx.read(|store| replica_report(store, self.node)).await?;
+        Ok(known.position)
+    }
+}
+
+impl Operation for ReportSpace {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        let Self { node, report } = self;
+        let known = cx.read(|store| space_of(store, node)).await?;
+        if known.is_none() && report.level == SpaceLevel::Ample {
+            return Ok(());
+        }
+        if known.is_none_or(|known| known.level != report.level) {
+            let (level, available_bytes) = (report.level, report.available_bytes);
+            tracing::info!(%node, ?level, available_bytes, "space for metadata has changed");
+        }
+        cx.propose(self).await
+    }
+}
+
+impl Operation for ReportSchemes {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        check_length(&self.in_use, SCHEMES_MAX)?;
+        let has_news = cx.read(|store| schemes_need_note(store, &self.in_use));
+        if !has_news.await? {
+            return Ok(());
+        }
+        cx.propose(self).await
+    }
+}
+
+impl Operation for ReplaceSchemes {
+    const CALLER: Caller<Self> = Caller::Itself(METADATA_SERVERS, |it| it.0.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        cx.propose(self).await
+    }
+}
+
+impl Operation for ReportActivity {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        let Self { node, report } = self;
+        cx.replica.require_leader()?;
+        if !report.is_within_limits() {
+            return Err(Refusal::Invalid(InvalidArgument::List).into());
+        }
+        if !cx.replica.read_local(|store| is_described(store, node))? {
+            return Err(Refusal::NotFound.into());
+        }
+        cx.replica.activity.put(node, report, Instant::now());
+        Ok(())
+    }
+}
+
+impl Operation for ReportWork {
+    const CALLER: Caller<Self> = Caller::Itself(&[Gc], |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        cx.replica.require_leader()?;
+        let Self { node, progress } = self;
+        cx.replica.work.put(node, progress, Instant::now());
+        ListWork.serve(cx).await
+    }
+}
+
+impl Operation for DataNews {
+    const CALLER: Caller<Self> = Caller::Role(&[Shard, Gc]);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<()> {
+        if !cx.read(|store| is_news(store, &self)).await? {
+            return Ok(());
+        }
+        cx.propose(self).await
+    }
+}
+
+impl Operation for GetClock {
+    const CALLER: Caller<Self> = Caller::Unrestricted;
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        let skewed = cx.replica.clocks.skewed(Instant::now());
+        let sample = sample_clock(cx.replica)?;
+        Ok(ClockReading { sample, skewed })
+    }
+}
+
+impl Operation for ReportClock {
+    const CALLER: Caller<Self> = Caller::Itself(SERVERS, |it| it.node);
+
+    async fn serve(self, cx: &RequestContext<'_>) -> CallResult<Self::Reply> {
+        cx.replica.clocks.note(self.node, self.skew, Instant::now());
+        let (sample, skewed) = (sample_clock(cx.replica)?, Vec::new());
+        Ok(ClockReading { sample, skewed })
+    }
+}
+
+fn sample_clock(replica: &Replica) -> CallResult<ClockSample> {
+    let voters = replica.group.members().voters;
+    // A replica that joins does not know yet how many make a majority.
+    if !voters.contains(&replica.node) {
+        return Err(CallError::Unavailable("not a voter".into()));
+    }
+    Ok(ClockSample {
+        node: replica.node,
+        recorded: replica.read_local(LogClock::read)?.now,
+        wall: eggs_rpc::clock::wall(),
+        voters: u32::try_from(voters.len()).unwrap_or(u32::MAX),
+    })
+}
