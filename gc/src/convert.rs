@@ -281,7 +281,9 @@ impl<'a> ConversionRound<'a> {
         let size = outdated.extent.size;
         let traffic = 2 * size + outdated.layout().physical_bytes(); // read, written, read back
         self.work.limit.take(traffic).await;
-        self.client.convert_extent((dir, file), outdated).await?;
+        self.client
+            .convert_extent(eggs_client::FileInDirectory { dir, file }, outdated)
+            .await?;
         self.work.count(traffic);
         self.converted_bytes.update(|bytes| bytes + size);
         Ok(())

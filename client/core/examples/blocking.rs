@@ -8,9 +8,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Seek as _, SeekFrom, Write as 
 use std::net::SocketAddr;
 
 use eggs_client::blocking::{BlockingClient, OpenMode, RangeRead};
-use eggs_client::{ClientConfig, FollowLast, credentials};
-use eggs_proto::shard::Replace;
-use eggs_rpc::{Credentials, PeerRole};
+use eggs_client::{ClientConfig, FollowLast, Replace};
 
 /// Makes a directory with files, reads them in several ways, and removes all of it.
 pub fn visit(client: &BlockingClient) -> Result<(), Box<dyn Error>> {
@@ -73,8 +71,6 @@ fn main() -> Result<(), Box<dyn Error>> {
         .nth(1)
         .ok_or("usage: blocking REGISTRY_ADDRESS")?
         .parse()?;
-    let secret = credentials::default_secret_path(registry).ok_or("no home directory")?;
-    let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
-    let config = ClientConfig::new(vec![registry], credentials, "blocking");
+    let config = ClientConfig::from_secret_file(vec![registry], None, "blocking")?;
     visit(&BlockingClient::connect(config)?)
 }

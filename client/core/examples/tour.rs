@@ -6,11 +6,10 @@ use std::error::Error;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use eggs_client::{Client, ClientConfig, ClientError, FollowLast, RenameEntry, credentials};
-use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, InodeId, Name, NewAttributes, Refusal};
-use eggs_rpc::{Credentials, PeerRole};
+use eggs_client::{
+    AttributeChange, Client, ClientConfig, ClientError, EntryName, FollowLast, InodeId, Name,
+    NewAttributes, Refusal, RenameEntry, Replace,
+};
 use futures::TryStreamExt as _;
 
 /// Returns owner and permissions of new files.
@@ -100,8 +99,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
         .nth(1)
         .ok_or("usage: tour REGISTRY_ADDRESS")?
         .parse()?;
-    let secret = credentials::default_secret_path(registry).ok_or("no home directory")?;
-    let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
-    let client = Client::connect(ClientConfig::new(vec![registry], credentials, "tour")).await?;
+    let config = ClientConfig::from_secret_file(vec![registry], None, "tour")?;
+    let client = Client::connect(config).await?;
     tour(&client).await
 }

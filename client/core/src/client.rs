@@ -122,7 +122,7 @@ impl Client {
     /// use std::time::Duration;
     ///
     /// let impatient = client.with_timeout(Duration::from_secs(2));
-    /// impatient.stat(eggs_proto::InodeId::ROOT).await?;
+    /// impatient.stat(eggs_client::InodeId::ROOT).await?;
     /// # Ok(())
     /// # }
     /// ```

@@ -1,10 +1,12 @@
 //! Configuration of a client.
 
 use std::net::SocketAddr;
+use std::path::Path;
 use std::time::Duration;
 
-use eggs_rpc::Credentials;
+use eggs_rpc::{Credentials, CredentialsError, PeerRole};
 
+use crate::credentials::default_secret_path;
 use crate::{ReadCache, ReadFrom};
 
 /// How to reach a cluster, and how much time and memory the client may use.
@@ -55,5 +57,25 @@ impl ClientConfig {
             root: None,
             accepts_long_leases: false,
         }
+    }
+
+    /// Like [`ClientConfig::new`], with the client secret or the credential of an identity from a
+    /// file. With `None`, reads the file that `eggsrun` has written for the first registry address.
+    ///
+    /// # Errors
+    /// Fails if the file is missing, malformed, or readable by other users. A retry is safe.
+    pub fn from_secret_file(
+        registry: Vec<SocketAddr>,
+        file: Option<&Path>,
+        program: &str,
+    ) -> Result<Self, CredentialsError> {
+        let default = || default_secret_path(*registry.first()?);
+        let file = file.map(Path::to_owned).or_else(default);
+        let file = file.ok_or_else(|| CredentialsError::Read {
+            path: "~/.config/eggsfs".into(),
+            source: std::io::Error::other("there is no home directory: name the secret file"),
+        })?;
+        let credentials = Credentials::from_file(&file, PeerRole::Client)?;
+        Ok(Self::new(registry, credentials, program))
     }
 }

@@ -36,7 +36,7 @@ pub enum ClientError {
         /// The group, process or service that was asked.
         what: String,
     },
-    /// The cluster has another secret than this client.
+    /// The credential has expired, was revoked, or belongs to another cluster.
     #[error("access denied: {cause}")]
     Unauthorized {
         /// The failure of the handshake.
@@ -46,7 +46,7 @@ pub enum ClientError {
     #[error("block service {0} is not known to the cluster")]
     UnknownService(BlockServiceId),
     /// The reply does not match the request. This is a bug or an incompatible version.
-    #[error("{what} sent an unexpected reply")]
+    #[error("{what} sent an unexpected reply; check that client and servers run the same release")]
     Protocol {
         /// The group, process or service that was asked.
         what: String,
@@ -63,7 +63,7 @@ pub enum ClientError {
     },
     /// Too few block services are reachable to read or write the extent.
     #[error(
-        "file {file} at byte {offset}: only {found} of the {needed} blocks needed are in reach; \
+        "file {file} at byte {offset}: only {found} of the {needed} blocks needed are available; \
          `eggscli status` shows the disks, and `eggscli gc damaged` the affected files"
     )]
     TooFewBlocks {
@@ -83,7 +83,7 @@ pub enum ClientError {
     #[error("too many levels of symbolic links")]
     TooManyLinks,
     /// The writer accepts no more data.
-    #[error("the file takes no more data: {0}")]
+    #[error("cannot write to the file: {0}")]
     Closed(ClosedReason),
     /// `fsck` cannot write or read the files in which it sorts.
     #[error(
@@ -114,13 +114,13 @@ impl From<GroupError> for ClientError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClosedReason {
     /// The file is linked, so the writer takes no more.
-    #[error("it is linked already")]
+    #[error("it is already published")]
     Linked,
     /// The writer was aborted.
     #[error("it was aborted")]
     Scrapped,
     /// The file has reached the maximum size of 2^60 bytes.
-    #[error("it has reached the largest size of a file")]
+    #[error("it has reached the maximum size of 2^60 bytes")]
     TooLarge,
 }
 
@@ -173,23 +173,9 @@ impl ClientError {
             | Self::Refused(Refusal::Locked | Refusal::NoSpace { .. } | Refusal::MetadataFull) => {
                 true
             }
-            Self::Block { refusal, .. } => match refusal {
-                BlockRefusal::Overloaded | BlockRefusal::NoSpace => true,
-                BlockRefusal::NotFound
-                | BlockRefusal::WrongService
-                | BlockRefusal::BadCertificate
-                | BlockRefusal::Expired
-                | BlockRefusal::BadPayload
-                | BlockRefusal::WasErased
-                | BlockRefusal::BadRange
-                | BlockRefusal::DiskFailed(_)
-                | BlockRefusal::Damaged
-                | BlockRefusal::Forbidden
-                | BlockRefusal::Denied(_)
-                | BlockRefusal::Malformed
-                | BlockRefusal::Unreadable
-                | BlockRefusal::Unsupported => false,
-            },
+            Self::Block { refusal, .. } => {
+                matches!(refusal, BlockRefusal::Overloaded | BlockRefusal::NoSpace)
+            }
             Self::Refused(_)
             | Self::Unauthorized { .. }
             | Self::Protocol { .. }
@@ -199,6 +185,12 @@ impl ClientError {
             | Self::TemporaryFiles { .. }
             | Self::Closed(_) => false,
         }
+    }
+
+    /// The error of a cancelled background task. That happens only when its runtime shuts down.
+    pub(crate) fn shutting_down() -> Self {
+        let what = "the client, which is shutting down".to_owned();
+        Self::Deadline { what }
     }
 
     /// Returns true if the name or inode does not exist.

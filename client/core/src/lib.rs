@@ -9,13 +9,11 @@
 //!
 //! ```no_run
 //! # async fn begin() -> Result<(), Box<dyn std::error::Error>> {
-//! use eggs_client::{Client, ClientConfig, FollowLast, credentials};
-//! use eggs_rpc::{Credentials, PeerRole};
+//! use eggs_client::{Client, ClientConfig, FollowLast};
 //!
 //! let registry = "127.0.0.1:10001".parse()?;
-//! let secret = credentials::default_secret_path(registry).ok_or("no home directory")?;
-//! let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
-//! let client = Client::connect(ClientConfig::new(vec![registry], credentials, "example")).await?;
+//! let config = ClientConfig::from_secret_file(vec![registry], None, "example")?;
+//! let client = Client::connect(config).await?;
 //! let found = client.resolve("/some/file", FollowLast::Yes).await?;
 //! let reader = client.open(found.inode).await?;
 //! let head = reader.read_at(0, 4096).await?;
@@ -31,8 +29,7 @@
 //!
 //! ```no_run
 //! # async fn write(client: eggs_client::Client) -> Result<(), Box<dyn std::error::Error>> {
-//! use eggs_proto::shard::Replace;
-//! use eggs_proto::{AttributeChange, InodeId, Name, NewAttributes};
+//! use eggs_client::{AttributeChange, InodeId, Name, NewAttributes, Replace};
 //!
 //! let attributes = NewAttributes { mode: 0o644, uid: 1000, gid: 1000, mtime: None, atime: None };
 //! let mut writer = client.create(InodeId::ROOT, attributes, "greeting");
@@ -136,11 +133,33 @@ pub use namespace::{
     ClassStatistics, CommitTurn, Intent, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry,
     TreeOptions, TreeWalk, Undeleted, was_shown,
 };
-pub use path::{FollowLast, NewEntry, OldEntry, PathVersions, Resolved, Versions, WayDirectory};
+pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
 pub use read::{FileReader, RebuiltBlock, Sought};
 pub use read_from::{NotAReplica, ReadFrom};
 pub use size::parse_size;
-pub use write::{CommitTarget, FileWriter, Linked, Publication, ReplacedContent, SavedDraft};
+pub use write::{
+    CommitTarget, FileInDirectory, FileWriter, Linked, Publication, ReplacedContent, SavedDraft,
+};
+
+// The types of other crates that calls take and return.
+pub use bytes::Bytes;
+pub use eggs_cluster::ClusterClient;
+/// All limits and messages of the protocol, for calls that mounts and operators' tools make.
+pub use eggs_proto as proto;
+pub use eggs_proto::block::BlockRefusal;
+pub use eggs_proto::cdc::{EntryName, RemovalCondition};
+pub use eggs_proto::shard::{
+    Dentry, DirectoryCursor, DirectoryInfo, DiscardVersion, ListEntry, MarkDeleted, MarkerKind,
+    NameScope, NewDentry, PublishTarget, Replace, Snapshot, SnapshotKey, SnapshotKind, SortedEntry,
+    SortedListing, SortedPage,
+};
+pub use eggs_proto::tree::TreeTotals;
+pub use eggs_proto::{
+    AttributeChange, Attributes, BadName, ContentStamp, FileTime, InodeId, InodeKind, Name,
+    NewAttributes, NewTime, Policy, PolicyKind, PolicySet, QuotaCharge, QuotaLimits, QuotaUse,
+    Refusal, ShardId, SnapshotPolicy, StorageClass, Time, Xattr, XattrMode, XattrName,
+};
+pub use eggs_rpc::{Credentials, CredentialsError, PeerRole};
 
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]

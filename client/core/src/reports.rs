@@ -16,7 +16,6 @@ use eggs_proto::{BlockId, BlockServiceId, BlockState, ExtentBlock, InodeId};
 use tokio::sync::Semaphore;
 
 use crate::client::Inner;
-use crate::error::ClientError;
 
 /// Pause between two reports of one block.
 const AGAIN: Duration = Duration::from_secs(60);
@@ -61,25 +60,34 @@ impl DamageReports {
     }
 }
 
-/// Returns true if this refusal of a read means that the block itself is bad.
-pub(crate) const fn blames_block(refusal: &BlockRefusal) -> bool {
-    match refusal {
-        BlockRefusal::NotFound
-        | BlockRefusal::WasErased
-        | BlockRefusal::BadRange
-        | BlockRefusal::DiskFailed(_)
-        | BlockRefusal::Damaged
-        | BlockRefusal::Unreadable => true,
-        BlockRefusal::WrongService
-        | BlockRefusal::BadCertificate
-        | BlockRefusal::Expired
-        | BlockRefusal::BadPayload
-        | BlockRefusal::NoSpace
-        | BlockRefusal::Overloaded
-        | BlockRefusal::Forbidden
-        | BlockRefusal::Malformed
-        | BlockRefusal::Unsupported
-        | BlockRefusal::Denied(_) => false,
+/// What a refused read says about its block.
+pub(crate) struct RefusedRead {
+    /// The block itself is bad, so the client reports it.
+    pub(crate) blames_block: bool,
+    /// A later request may succeed, also because another process has taken the disk over.
+    pub(crate) is_temporary: bool,
+}
+
+impl From<&BlockRefusal> for RefusedRead {
+    fn from(refusal: &BlockRefusal) -> Self {
+        use BlockRefusal as R;
+        let (blames_block, is_temporary) = match refusal {
+            R::DiskFailed(_) => (true, true),
+            R::NotFound | R::WasErased | R::BadRange | R::Damaged | R::Unreadable => (true, false),
+            R::Overloaded | R::WrongService => (false, true),
+            R::BadCertificate
+            | R::Expired
+            | R::BadPayload
+            | R::NoSpace
+            | R::Forbidden
+            | R::Malformed
+            | R::Unsupported
+            | R::Denied(_) => (false, false),
+        };
+        Self {
+            blames_block,
+            is_temporary,
+        }
     }
 }
 
@@ -112,13 +120,9 @@ impl Inner {
             let _held = permit;
             let told = inner.block(service, &request, Bytes::new(), TIMEOUT).await;
             if let Err(error) = told {
-                log(&error, known);
+                tracing::debug!(%service, %block, %error, "cannot report a damaged block");
                 inner.reports.recent.insert(known, (), RETRY);
             }
         });
     }
-}
-
-fn log(error: &ClientError, (service, block): (BlockServiceId, BlockId)) {
-    tracing::debug!(%service, %block, %error, "cannot report a damaged block");
 }

@@ -4,17 +4,16 @@ use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::time::{Duration, SystemTime};
 
-use eggs_proto::{InodeId, InodeKind, Name};
+use eggs_proto::{InodeKind, Name};
 use fuser::{
     FileAttr, FileHandle, FileType, FopenFlags, Generation, INodeNo, ReplyAttr, ReplyCreate,
     ReplyEmpty, ReplyEntry, ReplyXattr, Request,
 };
 
-use crate::attr::{file_attr, inode, node, short_number};
-use crate::directory::{DirectoryItem, ItemTaken};
+use crate::attr::{SeenAttributes, file_attr, inode};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
-use crate::ops::{OpenedAs, OpenedFile, SeenAttributes};
+use crate::ops::{OpenedAs, OpenedFile};
 use eggs_proto::cdc::EntryName;
 
 /// Block size of `statfs`, in bytes.
@@ -26,19 +25,10 @@ pub(crate) const GENERATION: Generation = Generation(0);
 /// The kernel rounds a time-out up to its next tick, and needs a moment to take an answer.
 const LEASE_MARGIN: Duration = Duration::from_millis(12);
 
-/// The number that programs see.
-pub(crate) fn shown_number(fs: &FileSystem, inode: InodeId) -> INodeNo {
-    if fs.settings.inode32 {
-        short_number(node(inode))
-    } else {
-        node(inode)
-    }
-}
-
 /// Attributes for `stat`, where the kernel passes the inode number on to programs.
 pub(crate) fn shown_attr(fs: &FileSystem, seen: &SeenAttributes) -> FileAttr {
     FileAttr {
-        ino: shown_number(fs, seen.attributes.inode),
+        ino: fs.shown_number(seen.attributes.inode),
         ..file_attr(&seen.attributes)
     }
 }
@@ -182,30 +172,6 @@ pub(crate) const fn open_flags(kind: OpenedAs) -> FopenFlags {
         OpenedAs::CachedWithLocks => FopenFlags::FOPEN_KEEP_CACHE,
         OpenedAs::Direct => FopenFlags::FOPEN_DIRECT_IO,
     }
-}
-
-/// The inode and name of an entry.
-pub(crate) fn named<'a>(item: &DirectoryItem<'a>) -> (InodeId, &'a OsStr) {
-    match item {
-        DirectoryItem::Dot(dir) => (*dir, OsStr::new(".")),
-        DirectoryItem::Dots(parent) => (*parent, OsStr::new("..")),
-        DirectoryItem::Entry(entry) => {
-            (entry.dentry.inode, OsStr::from_bytes(entry.name.as_bytes()))
-        }
-    }
-}
-
-/// The mode of an entry; 0 if it is not known, as of files that were moved to another directory.
-pub(crate) fn mode_of(item: &DirectoryItem<'_>) -> u32 {
-    match item {
-        DirectoryItem::Dot(_) | DirectoryItem::Dots(_) => 0,
-        DirectoryItem::Entry(entry) => entry.dentry.attributes.map_or(0, |known| known.mode),
-    }
-}
-
-/// Whether the reply had room for an entry.
-pub(crate) const fn taken(full: bool) -> ItemTaken {
-    if full { ItemTaken::No } else { ItemTaken::Yes }
 }
 
 /// The entry of a missing name. The kernel looks only at its number.

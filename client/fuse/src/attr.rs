@@ -20,6 +20,36 @@ const INODE_BITS: u32 = 53;
 /// Most nodes of one file.
 pub const NODES_MAX: u64 = 1 << (u64::BITS - INODE_BITS);
 
+/// Attributes, and the node that they belong to.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SeenAttributes {
+    /// The inode is the number that programs see.
+    pub(crate) attributes: Attributes,
+    pub(crate) node: INodeNo,
+    /// Whether the kernel must ask again each time: the file is open, or has a further node.
+    pub(crate) is_volatile: bool,
+}
+
+impl SeenAttributes {
+    /// Of an inode that is not open.
+    pub(crate) fn closed(attributes: Attributes) -> Self {
+        Self {
+            attributes,
+            node: node(attributes.inode),
+            is_volatile: false,
+        }
+    }
+
+    /// Of an open file.
+    pub(crate) const fn open(node: INodeNo, attributes: Attributes) -> Self {
+        Self {
+            attributes,
+            node,
+            is_volatile: true,
+        }
+    }
+}
+
 /// The number by which the kernel knows an inode.
 pub fn node(inode: InodeId) -> INodeNo {
     if inode == InodeId::ROOT {

@@ -11,7 +11,6 @@ use eggs_proto::{
 
 use crate::attr::now;
 use crate::errno::{Errno, FsResult};
-use crate::mount_metrics;
 
 /// A rename.
 #[derive(Clone, Debug)]
@@ -83,32 +82,6 @@ impl Cluster {
     }
 }
 
-/// The errno for the program that asked. A refusal is an answer; anything else is worth a line in
-/// the log.
-pub(crate) fn told(error: ClientError) -> Errno {
-    match error {
-        // Another host has replaced the version that a reader has open, and it is gone.
-        ClientError::Refused(Refusal::NoSnapshot) => return Errno::STALE,
-        ClientError::Refused(_)
-        | ClientError::Name(_)
-        | ClientError::TooManyLinks
-        | ClientError::TemporaryFiles { .. }
-        | ClientError::Closed(_) => {}
-        ClientError::Block { .. }
-        | ClientError::Unreachable { .. }
-        | ClientError::Deadline { .. }
-        | ClientError::Unauthorized { .. }
-        | ClientError::UnknownService(_)
-        | ClientError::Protocol { .. }
-        | ClientError::Damaged { .. }
-        | ClientError::TooFewBlocks { .. } => {
-            tracing::warn!(%error, "a request failed");
-            mount_metrics::count_failure();
-        }
-    }
-    Errno(error.errno())
-}
-
 /// What was just made, without asking for it: the kernel does not keep it.
 pub(crate) fn made(inode: InodeId, size: usize, new: NewAttributes) -> Attributes {
     let time = now();
@@ -143,7 +116,7 @@ impl Cluster {
             let more = false;
             return Ok(Page { entries, more });
         }
-        self.client.list(dir, after, limit).await.map_err(told)
+        Ok(self.client.list(dir, after, limit).await?)
     }
 
     /// For how long no other client changes these attributes.
@@ -166,10 +139,8 @@ impl Cluster {
         inode: InodeId,
         target: &EntryName,
     ) -> FsResult<()> {
-        let added = self
-            .client
-            .add_name(self.place(source), self.place(target), inode);
-        added.await.map(drop).map_err(told)
+        let (source, target) = (self.place(source), self.place(target));
+        Ok(self.client.add_name(source, target, inode).await?)
     }
 
     /// How programs may change the files of a directory.
@@ -177,7 +148,7 @@ impl Cluster {
         match self.client.policies(self.inside(dir)).await {
             Ok(policies) => Ok(policies.edit),
             Err(ClientError::Refused(Refusal::NotFound)) => Ok(EditPolicy::Append),
-            Err(error) => Err(told(error)),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -186,28 +157,24 @@ impl Cluster {
         match self.client.is_retention_locked(self.inside(dir)).await {
             Ok(true) => Err(Errno::PERM),
             Ok(false) | Err(ClientError::Refused(Refusal::NotFound)) => Ok(()),
-            Err(error) => Err(told(error)),
+            Err(error) => Err(error.into()),
         }
     }
 
     /// Refuses if a quota has no room for this many more bytes and files in a directory.
     pub(crate) async fn check_quota(&self, dir: InodeId, bytes: u64, files: u64) -> FsResult<()> {
-        let bytes = bytes.into();
-        let checked = self.client.check_quota(
-            self.inside(dir),
-            QuotaCharge {
-                bytes,
-                files,
-                old_bytes: 0,
-            },
-        );
-        checked.await.map_err(told)
+        let charge = QuotaCharge {
+            bytes: bytes.into(),
+            files,
+            old_bytes: 0,
+        };
+        Ok(self.client.check_quota(self.inside(dir), charge).await?)
     }
 
     /// Refuses if the identity of the mount may not commit to a file. A turn needs the same right.
     pub(crate) async fn check_writable(&self, file: InodeId) -> FsResult<()> {
         if self.client.identity().is_some() {
-            self.client.take_turn(file).await.map_err(told)?;
+            self.client.take_turn(file).await?;
         }
         Ok(())
     }
@@ -221,11 +188,8 @@ impl Cluster {
     }
 
     pub(crate) async fn lookup(&self, place: &EntryName) -> FsResult<Attributes> {
-        let dentry = self
-            .client
-            .lookup(self.inside(place.dir), &place.name)
-            .await
-            .map_err(told)?;
+        let dir = self.inside(place.dir);
+        let dentry = self.client.lookup(dir, &place.name).await?;
         match dentry.attributes {
             Some(attributes) => Ok(attributes),
             None => self.stat(dentry.inode).await,
@@ -234,7 +198,7 @@ impl Cluster {
 
     pub(crate) async fn stat(&self, inode: InodeId) -> FsResult<Attributes> {
         let found = self.client.stat(self.inside(inode)).await;
-        found.map(|found| self.shown(found)).map_err(told)
+        Ok(self.shown(found?))
     }
 
     pub(crate) async fn make_directory(
@@ -244,19 +208,17 @@ impl Cluster {
     ) -> FsResult<Attributes> {
         let dir = self.inside(place.dir);
         let inode = self.client.make_directory(dir, &place.name, new).await;
-        Ok(made(inode.map_err(told)?, 0, new))
+        Ok(made(inode?, 0, new))
     }
 
     pub(crate) async fn remove_directory(&self, place: &EntryName) -> FsResult<()> {
         let dir = self.inside(place.dir);
-        let removed = self.client.remove_directory(dir, &place.name).await;
-        removed.map_err(told)
+        Ok(self.client.remove_directory(dir, &place.name).await?)
     }
 
     pub(crate) async fn unlink(&self, place: &EntryName) -> FsResult<()> {
         let dir = self.inside(place.dir);
-        let removed = self.client.unlink(dir, &place.name, None).await;
-        removed.map_err(told)
+        Ok(self.client.unlink(dir, &place.name, None).await?)
     }
 
     pub(crate) async fn rename(&self, rename: &RenameRequest) -> FsResult<()> {
@@ -264,8 +226,7 @@ impl Cluster {
             source: self.place(&rename.source),
             target: self.place(&rename.target),
         };
-        let renamed = self.client.rename(entries, rename.replace).await;
-        renamed.map_err(told)
+        Ok(self.client.rename(entries, rename.replace).await?)
     }
 
     pub(crate) async fn symlink(
@@ -276,7 +237,7 @@ impl Cluster {
     ) -> FsResult<Attributes> {
         let dir = self.inside(place.dir);
         let inode = self.client.symlink(dir, &place.name, target, new).await;
-        Ok(made(inode.map_err(told)?, target.len(), new))
+        Ok(made(inode?, target.len(), new))
     }
 
     pub(crate) async fn set_attributes(
@@ -285,16 +246,16 @@ impl Cluster {
         change: AttributeChange,
     ) -> FsResult<Attributes> {
         let changed = self.client.set_attributes(self.inside(inode), change).await;
-        changed.map(|found| self.shown(found)).map_err(told)
+        Ok(self.shown(changed?))
     }
 
     pub(crate) async fn parent(&self, dir: InodeId) -> FsResult<InodeId> {
         let info = self.client.directory(self.inside(dir)).await;
-        Ok(self.outside(info.map_err(told)?.parent))
+        Ok(self.outside(info?.parent))
     }
 
     pub(crate) async fn space(&self, dir: InodeId) -> FsResult<FreeSpace> {
-        let quotas = self.client.quotas(self.inside(dir)).await.map_err(told)?;
+        let quotas = self.client.quotas(self.inside(dir)).await?;
         let files = quotas.iter().filter(|quota| quota.free_files().is_some());
         let files = files.min_by_key(|quota| quota.free_files());
         let bytes = quotas.iter().filter(|quota| quota.free_bytes().is_some());
@@ -307,7 +268,7 @@ impl Cluster {
                 free_files: files.free_files(),
             });
         }
-        let statistics = self.client.statistics().await.map_err(told)?;
+        let statistics = self.client.statistics().await?;
         let mut space = FreeSpace {
             files: statistics.files + statistics.directories,
             ..FreeSpace::default()

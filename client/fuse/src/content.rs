@@ -15,7 +15,6 @@ use bytes::Bytes;
 use eggs_client::{FileReader, FileWriter, Sought};
 use eggs_open_file::{ByteSource, ChangedBytes, OpenFile};
 
-use crate::cluster::told;
 use crate::errno::{Errno, FsResult};
 use crate::spool::SpoolFile;
 
@@ -75,8 +74,8 @@ impl WrittenBytes {
                 Ok(Bytes::copy_from_slice(part))
             }
             Self::Spool(spool) => spool.read(range.start, len).await,
-            Self::Stream(stream) => stream.writer.read_at(range.start, len).await.map_err(told),
-            Self::Copied(source) => source.read_at(range.start, len).await.map_err(told),
+            Self::Stream(stream) => Ok(stream.writer.read_at(range.start, len).await?),
+            Self::Copied(source) => Ok(source.read_at(range.start, len).await?),
             Self::Lost(errno) => Err(*errno),
         }
     }
@@ -96,7 +95,8 @@ impl FileContent {
     pub(crate) async fn write(
         &mut self,
         file: &OpenFile,
-        (offset, data): (u64, Bytes),
+        offset: u64,
+        data: Bytes,
         stream: Option<impl FnOnce() -> FileWriter>,
     ) -> FsResult<()> {
         let end = offset + data.len() as u64;
@@ -179,9 +179,7 @@ impl FileContent {
             let len = (piece.end - piece.start) as usize;
             let bytes = match (source, &self.base) {
                 (ByteSource::Written, _) => self.written.read(piece.clone()).await?,
-                (ByteSource::Base, Some(base)) => {
-                    base.read_at(piece.start, len).await.map_err(told)?
-                }
+                (ByteSource::Base, Some(base)) => base.read_at(piece.start, len).await?,
                 (ByteSource::Base | ByteSource::Hole, _) => vec![0; len].into(),
             };
             if bytes.len() != len {
@@ -207,9 +205,7 @@ impl FileContent {
         while !rest.is_empty() {
             let (piece, source) = first_piece(file, &rest);
             let found = match (source, &self.base, sought) {
-                (ByteSource::Base, Some(base), _) => {
-                    base.seek(piece.start, sought).await.map_err(told)?
-                }
+                (ByteSource::Base, Some(base), _) => base.seek(piece.start, sought).await?,
                 (ByteSource::Written, _, Sought::Data) | (ByteSource::Hole, _, Sought::Hole) => {
                     Some(piece.start)
                 }
@@ -253,7 +249,7 @@ impl FileContent {
         }
         open.is_sealed = true;
         if missing > 0 {
-            open.writer.end_with_hole(missing).await.map_err(told)?;
+            open.writer.end_with_hole(missing).await?;
         }
         Ok(Some((&mut open.writer, self.inode.as_mut())))
     }
@@ -287,7 +283,7 @@ impl FileContent {
                 } else {
                     writer.append_from(&stored, piece.clone()).await
                 };
-                appended.map_err(told)?;
+                appended?;
             } else if source == ByteSource::Hole {
                 zeros += piece.end - piece.start;
             } else {
@@ -298,7 +294,7 @@ impl FileContent {
             rest.start = piece.end;
         }
         if zeros > 0 {
-            writer.end_with_hole(zeros).await.map_err(told)?;
+            writer.end_with_hole(zeros).await?;
         }
         Ok(())
     }
@@ -323,7 +319,7 @@ impl FileContent {
         let mut gap = offset - open.writer.len();
         let written = async {
             write_zeros(&mut open.writer, &mut gap).await?;
-            open.writer.write(data).await.map_err(told)
+            open.writer.write(data).await.map_err(Errno::from)
         };
         let written = written.await;
         if let Err(errno) = written {
@@ -384,7 +380,7 @@ async fn write_sparsely(
             *zeros += HOLE_BYTES;
         } else {
             write_zeros(writer, zeros).await?;
-            writer.write(&part).await.map_err(told)?;
+            writer.write(&part).await?;
         }
     }
     Ok(())
@@ -394,6 +390,6 @@ async fn write_sparsely(
 async fn write_zeros(writer: &mut FileWriter, zeros: &mut u64) -> FsResult<()> {
     match std::mem::take(zeros) {
         0 => Ok(()),
-        missing => writer.hole(missing).await.map_err(told),
+        missing => Ok(writer.hole(missing).await?),
     }
 }

@@ -8,12 +8,11 @@
 
 use std::collections::VecDeque;
 
-use eggs_proto::shard::{Dentry, DirectoryCursor, ListEntry};
-use eggs_proto::{Attributes, InodeId, Name, NameHash, Time};
+use eggs_proto::shard::{DirectoryCursor, ListEntry};
+use eggs_proto::{InodeId, NameHash};
 
 use crate::cluster::Cluster;
 use crate::errno::FsResult;
-use crate::file_system::FileSystem;
 
 /// Entries fetched at once.
 const FETCH: u32 = 1000;
@@ -42,13 +41,13 @@ struct Cursor {
 }
 
 /// An entry for the kernel.
-pub enum DirectoryItem<'a> {
-    /// `.`
-    Dot(InodeId),
-    /// `..`
-    Dots(InodeId),
-    /// Any other.
-    Entry(&'a ListEntry),
+pub struct DirectoryItem<'a> {
+    pub name: &'a [u8],
+    pub inode: InodeId,
+    /// 0 if it is not known, as of files that were moved here from another directory.
+    pub mode: u32,
+    /// The offset at which the listing continues after this entry.
+    pub offset: u64,
 }
 
 impl OpenDirectory {
@@ -61,35 +60,41 @@ impl OpenDirectory {
         }
     }
 
-    /// Hands out entries after `offset`, each with its own offset, until `take` refuses one.
-    pub(crate) async fn read(
+    /// Passes the entries after `offset` to `fits`, until it returns false. `new_files` returns the
+    /// files that only this mount knows, right before each request to the cluster.
+    pub(crate) async fn read<F: Future<Output = Vec<ListEntry>>>(
         &self,
-        fs: &FileSystem,
+        cluster: &Cluster,
+        new_files: impl Fn() -> F,
         offset: u64,
-        mut take: impl FnMut(u64, DirectoryItem<'_>) -> ItemTaken + Send,
+        mut fits: impl FnMut(DirectoryItem<'_>) -> bool,
     ) -> FsResult<()> {
         let mut cursor = self.cursor.lock().await;
-        let mut offset = offset;
-        if offset == 0 {
-            if take(AFTER_DOT, DirectoryItem::Dot(self.dir)) == ItemTaken::No {
+        for (name, inode, next) in [(".", self.dir, AFTER_DOT), ("..", self.parent, AFTER_DOTS)] {
+            let item = DirectoryItem {
+                name: name.as_bytes(),
+                inode,
+                mode: 0,
+                offset: next,
+            };
+            if offset < next && !fits(item) {
                 return Ok(());
             }
-            offset = AFTER_DOT;
         }
-        if offset == AFTER_DOT {
-            if take(AFTER_DOTS, DirectoryItem::Dots(self.parent)) == ItemTaken::No {
-                return Ok(());
-            }
-            offset = AFTER_DOTS;
-            cursor.seek(offset); // also after rewinddir: what is buffered is old
-        }
-        if cursor.position != offset {
-            cursor.seek(offset);
+        // After rewinddir, the buffered entries are outdated.
+        if offset < AFTER_DOTS || cursor.position != offset {
+            cursor.seek(offset.max(AFTER_DOTS));
         }
         loop {
             while let Some(entry) = cursor.buffered.front() {
                 let next = offset_of(entry);
-                if take(next, DirectoryItem::Entry(entry)) == ItemTaken::No {
+                let item = DirectoryItem {
+                    name: entry.name.as_bytes(),
+                    inode: entry.dentry.inode,
+                    mode: entry.dentry.attributes.map_or(0, |known| known.mode),
+                    offset: next,
+                };
+                if !fits(item) {
                     return Ok(());
                 }
                 cursor.position = next;
@@ -100,21 +105,11 @@ impl OpenDirectory {
             }
             let from = cursor.after.clone();
             // Taken first: a file that is queued or shown meanwhile is in one of the two.
-            let new_files = fs.files.in_directory(self.dir);
-            fs.loans.drain(self.dir).await;
-            cursor.fetch(&fs.cluster, self.dir).await?;
+            let new_files = new_files().await;
+            cursor.fetch(cluster, self.dir).await?;
             cursor.merge(new_files, from.as_ref());
         }
     }
-}
-
-/// Whether an entry fitted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ItemTaken {
-    /// It did.
-    Yes,
-    /// It did not.
-    No,
 }
 
 impl Cursor {
@@ -132,38 +127,20 @@ impl Cursor {
 
     async fn fetch(&mut self, cluster: &Cluster, dir: InodeId) -> FsResult<()> {
         let listing = cluster.list(dir, self.after.clone(), FETCH).await?;
-        if let Some(last) = listing.entries.last() {
-            self.after = Some(DirectoryCursor {
-                hash: last.hash,
-                name: Some(last.name.clone()),
-            });
-        }
+        self.after = listing.cursor().or(self.after.take());
         self.finished = !listing.more;
         self.buffered = listing.entries.into();
         Ok(())
     }
 
     /// Adds the files that only this mount knows to what was fetched from a place on.
-    fn merge(
-        &mut self,
-        mut written: Vec<((NameHash, Name), Attributes)>,
-        from: Option<&DirectoryCursor>,
-    ) {
-        written.retain(|(key, _)| {
-            let begun = from.is_none_or(|from| is_after(key, from));
-            let reached = self.finished || !self.after.as_ref().is_some_and(|to| is_after(key, to));
+    fn merge(&mut self, mut written: Vec<ListEntry>, from: Option<&DirectoryCursor>) {
+        written.retain(|new| {
+            let begun = from.is_none_or(|from| is_after(new, from));
+            let reached = self.finished || !self.after.as_ref().is_some_and(|to| is_after(new, to));
             begun && reached
         });
-        for ((hash, name), file) in written {
-            let entry = ListEntry {
-                hash,
-                dentry: Dentry {
-                    inode: file.inode,
-                    created: Time(0),
-                    attributes: Some(file),
-                },
-                name,
-            };
+        for entry in written {
             let place = (entry.hash, &entry.name);
             let at = self
                 .buffered
@@ -177,10 +154,10 @@ impl Cursor {
 }
 
 /// Whether a name comes after a cursor.
-fn is_after((hash, name): &(NameHash, Name), cursor: &DirectoryCursor) -> bool {
+fn is_after(entry: &ListEntry, cursor: &DirectoryCursor) -> bool {
     match &cursor.name {
-        None => *hash >= cursor.hash,
-        Some(last) => (*hash, name) > (cursor.hash, last),
+        None => entry.hash >= cursor.hash,
+        Some(last) => (entry.hash, &entry.name) > (cursor.hash, last),
     }
 }
 

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use eggs_proto::BadName;
+use eggs_client::{BadName, ClientError, Refusal};
+
+use crate::mount_metrics;
 
 /// An errno value of Linux. The reasons behind it are logged where they are known.
 #[derive(Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -30,10 +32,6 @@ impl Errno {
     pub const EXIST: Self = Self(libc::EEXIST);
     /// No data, or no hole, there.
     pub const NXIO: Self = Self(libc::ENXIO);
-    /// Not in the same directory.
-    pub const XDEV: Self = Self(libc::EXDEV);
-    /// Is a directory.
-    pub const ISDIR: Self = Self(libc::EISDIR);
     /// Invalid argument.
     pub const INVAL: Self = Self(libc::EINVAL);
     /// Too large.
@@ -81,5 +79,32 @@ impl From<BadName> for Errno {
             BadName::Empty => Self::NOENT,
             BadName::Dots | BadName::Separator => Self::INVAL,
         }
+    }
+}
+
+impl From<ClientError> for Errno {
+    /// Logs and counts failures of the cluster, because the program learns only their number.
+    fn from(error: ClientError) -> Self {
+        match error {
+            // Another host has replaced the version that a reader has open, and it is gone.
+            ClientError::Refused(Refusal::NoSnapshot) => return Self::STALE,
+            ClientError::Refused(_)
+            | ClientError::Name(_)
+            | ClientError::TooManyLinks
+            | ClientError::TemporaryFiles { .. }
+            | ClientError::Closed(_) => {}
+            ClientError::Block { .. }
+            | ClientError::Unreachable { .. }
+            | ClientError::Deadline { .. }
+            | ClientError::Unauthorized { .. }
+            | ClientError::UnknownService(_)
+            | ClientError::Protocol { .. }
+            | ClientError::Damaged { .. }
+            | ClientError::TooFewBlocks { .. } => {
+                tracing::warn!(%error, "a request failed");
+                mount_metrics::add_to(|all| &all.failures, 1);
+            }
+        }
+        Self(error.errno())
     }
 }

@@ -4,19 +4,21 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use eggs_proto::InodeId;
 use fuser::{INodeNo, Notifier};
 use parking_lot::Mutex;
 
+use crate::attr::{node, short_number};
 use crate::cluster::Cluster;
 use crate::drafts::RecallListeners;
 use crate::groups::InheritedGroups;
 use crate::handles::HandleTable;
 use crate::kernel_queue::KernelQueue;
 use crate::loans::MountLoans;
+use crate::locks::MountLocks;
 use crate::lookup_cache::LookupCache;
 use crate::names::NameTable;
 use crate::open_files::OpenFiles;
-use crate::ops::MountLocks;
 use crate::publish_barrier::PublishBarrier;
 use crate::walk_ahead::WalkAhead;
 
@@ -75,7 +77,16 @@ impl FileSystem {
         })
     }
 
-    /// Tells how to reach the kernel.
+    /// The inode number that programs see.
+    pub(crate) fn shown_number(&self, inode: InodeId) -> INodeNo {
+        if self.settings.inode32 {
+            short_number(node(inode))
+        } else {
+            node(inode)
+        }
+    }
+
+    /// Connects the file system to the kernel, once it is mounted.
     pub(crate) fn set_kernel(&self, notifier: Notifier, queue: KernelQueue) {
         // Set once per mount; a second one would be of the same mount.
         let _ = self.kernel.set((notifier, queue));

@@ -27,6 +27,7 @@ mod handles;
 mod interrupts;
 mod kernel_queue;
 mod loans;
+mod locks;
 mod lookup_cache;
 pub mod mount;
 pub mod mount_metrics;

@@ -14,7 +14,6 @@ use eggs_fuse::mount::{Access, mount};
 use eggs_fuse::{Cluster, FileSystem, MountSettings, mount_metrics};
 use eggs_obs::http::{HttpServer, routes};
 use eggs_obs::{Health, Metrics};
-use eggs_rpc::{Credentials, PeerRole};
 use tokio_util::sync::CancellationToken;
 
 // What is shipped has no deliberate bugs.
@@ -46,31 +45,31 @@ struct Arguments {
     /// Where to mount: an empty directory
     #[arg(long)]
     mount: PathBuf,
-    /// Which replicas of the metadata answer reads: `leader` or `any`; the latter spreads the work,
-    /// neither reads anything old
+    /// Which metadata replicas serve reads: `leader`, or `any` to spread the load. Both return
+    /// current data
     #[arg(long, default_value_t = ReadFrom::Leader)]
     read_from: ReadFrom,
     /// Show inode numbers of 32 bits, for programs that fail with longer ones. Two files may then
     /// have the same number
     #[arg(long)]
     inode32: bool,
-    /// Let other users in; the default when root
+    /// Allow other users to access the mount. This is the default when root mounts
     #[arg(long)]
     allow_other: bool,
-    /// Keep content that is read in this directory on a local disk; without it while another
-    /// process has it
+    /// Cache file content in DIR on a local disk. If another process uses DIR, the mount runs
+    /// without this cache
     #[arg(long, value_name = "DIR")]
     cache: Option<PathBuf>,
-    /// Most bytes that --cache takes, 16M to 16T. Changing the size empties the cache
+    /// Maximum size of the cache, 16M to 16T. Changing the size empties the cache
     #[arg(long, value_name = "SIZE", default_value = "10G", value_parser = parse_size)]
     cache_size: u64,
-    /// Directory on a local disk for changes of large files that are not written front to back
+    /// Local directory that buffers random writes to large files until they are uploaded
     #[arg(long, default_value = "/var/tmp")]
     spool_dir: PathBuf,
     /// Address for /metrics and /health
     #[arg(long)]
     http: Option<SocketAddr>,
-    /// File to be written once the mount answers
+    /// Write the process id to this file when the mount is ready
     #[arg(long)]
     ready_file: Option<PathBuf>,
     /// Options of the log
@@ -149,13 +148,8 @@ async fn connect(
     let Some(first) = arguments.registry.first() else {
         bail!("--registry needs an address");
     };
-    let secret = match &arguments.secret_file {
-        Some(file) => file.clone(),
-        None => eggs_client::credentials::default_secret_path(*first)
-            .context("find the client secret: give --secret-file, there is no home directory")?,
-    };
-    let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
-    let mut config = ClientConfig::new(arguments.registry.clone(), credentials, "eggsfuse");
+    let (registry, secret) = (arguments.registry.clone(), arguments.secret_file.as_deref());
+    let mut config = ClientConfig::from_secret_file(registry, secret, "eggsfuse")?;
     config.accepts_long_leases = true;
     config.read_from = arguments.read_from;
     config.cache = cache;
@@ -164,7 +158,7 @@ async fn connect(
         connected = Client::connect(config) => connected,
         () = stop.cancelled() => return Ok(None),
     };
-    let client = connected.with_context(|| format!("the cluster at {first} cannot be used"))?;
+    let client = connected.with_context(|| format!("cannot connect to the cluster at {first}"))?;
     Ok(Some(client))
 }
 

@@ -3,24 +3,73 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use eggs_obs::{Histogram, Metrics, metric_table};
+use eggs_obs::{Counter, Histogram, Metrics, metric_table};
 
-use crate::mount_request::MountOperation;
+macro_rules! operations {
+    ($($operation:ident = $label:literal,)*) => {
+        /// What the kernel asks for.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum MountOperation {
+            $($operation,)*
+        }
+
+        impl MountOperation {
+            /// The names in metrics, in order.
+            pub(crate) const LABELS: &'static [&'static str] = &[$($label),*];
+        }
+    };
+}
+
+operations! {
+    Lookup = "lookup",
+    Forget = "forget",
+    Getattr = "getattr",
+    Setattr = "setattr",
+    Readlink = "readlink",
+    Mknod = "mknod",
+    Mkdir = "mkdir",
+    Unlink = "unlink",
+    Rmdir = "rmdir",
+    Symlink = "symlink",
+    Rename = "rename",
+    Link = "link",
+    Open = "open",
+    Create = "create",
+    Read = "read",
+    Write = "write",
+    Flush = "flush",
+    Release = "release",
+    Fsync = "fsync",
+    Opendir = "opendir",
+    Readdir = "readdir",
+    Releasedir = "releasedir",
+    Fsyncdir = "fsyncdir",
+    Statfs = "statfs",
+    Setxattr = "setxattr",
+    Getxattr = "getxattr",
+    Listxattr = "listxattr",
+    Removexattr = "removexattr",
+    Fallocate = "fallocate",
+    CopyFileRange = "copy_file_range",
+    Lseek = "lseek",
+    Ioctl = "ioctl",
+    Lock = "lock",
+}
 
 metric_table! {
     /// The metrics of a mount.
-    struct MountMetrics {
-        failures: Counter = "eggs_mount_failures_total",
+    pub(crate) struct MountMetrics {
+        pub(crate) failures: Counter = "eggs_mount_failures_total",
             "Requests to the cluster that failed. Answers such as 'no such file' do not count";
-        lost_files: Counter = "eggs_mount_lost_files_total",
+        pub(crate) lost_files: Counter = "eggs_mount_lost_files_total",
             "Files that could not be stored after programs had closed them";
-        lost_changes: Counter = "eggs_mount_lost_changes_total",
+        pub(crate) lost_changes: Counter = "eggs_mount_lost_changes_total",
             "Changes in directories with `durability fsync` that the cluster has not stored";
-        set_aside: Counter = "eggs_mount_set_aside_files_total",
+        pub(crate) set_aside: Counter = "eggs_mount_set_aside_files_total",
             "Files whose writers did not finish, and that are kept as old versions";
         requests: HistogramBy = "eggs_mount_request_seconds", "Time to answer a request of the kernel, by operation";
-        read_bytes: Counter = "eggs_mount_read_bytes_total", "Bytes of files that programs have read";
-        written_bytes: Counter = "eggs_mount_written_bytes_total", "Bytes that programs have written";
+        pub(crate) read_bytes: Counter = "eggs_mount_read_bytes_total", "Bytes of files that programs have read";
+        pub(crate) written_bytes: Counter = "eggs_mount_written_bytes_total", "Bytes that programs have written";
     }
 }
 
@@ -35,28 +84,10 @@ pub fn register(metrics: &Metrics) {
     METRICS.get_or_init(|| MountMetrics::register(metrics));
 }
 
-pub(crate) fn count_failure() {
+/// Adds to one of the counters.
+pub(crate) fn add_to(counter: fn(&MountMetrics) -> &Counter, amount: usize) {
     if let Some(metrics) = METRICS.get() {
-        metrics.failures.inc();
-    }
-}
-
-pub(crate) fn count_lost_file() {
-    if let Some(metrics) = METRICS.get() {
-        metrics.lost_files.inc();
-    }
-}
-
-/// A borrowed directory has lost its last changes.
-pub(crate) fn count_lost_changes(changes: usize) {
-    if let Some(metrics) = METRICS.get() {
-        metrics.lost_changes.inc_by(changes as u64);
-    }
-}
-
-pub(crate) fn count_set_aside() {
-    if let Some(metrics) = METRICS.get() {
-        metrics.set_aside.inc();
+        counter(metrics).inc_by(amount as u64);
     }
 }
 
@@ -73,31 +104,19 @@ pub(crate) fn time_request(operation: MountOperation, took: Duration) {
     times.observe(took.as_secs_f64());
 }
 
-pub(crate) fn count_read(bytes: usize) {
-    if let Some(metrics) = METRICS.get() {
-        metrics.read_bytes.inc_by(bytes as u64);
-    }
-}
-
-pub(crate) fn count_written(bytes: usize) {
-    if let Some(metrics) = METRICS.get() {
-        metrics.written_bytes.inc_by(bytes as u64);
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn all_is_counted_once_the_metrics_are_there() {
-        count_failure();
+        add_to(|all| &all.failures, 1);
         let metrics = Metrics::new("test");
         register(&metrics);
-        count_failure();
-        count_lost_file();
-        count_read(5);
-        count_written(7);
+        add_to(|all| &all.failures, 1);
+        add_to(|all| &all.lost_files, 1);
+        add_to(|all| &all.read_bytes, 5);
+        add_to(|all| &all.written_bytes, 7);
         let took = Duration::from_millis(3);
         time_request(MountOperation::Lookup, took);
         time_request(MountOperation::Lookup, took);

@@ -6,58 +6,7 @@ use eggs_trace::TraceContext;
 use fuser::{FileHandle, Request};
 
 use crate::handles::HandleTable;
-use crate::mount_metrics;
-
-macro_rules! operations {
-    ($($operation:ident = $label:literal,)*) => {
-        /// What the kernel asks for.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum MountOperation {
-            $($operation,)*
-        }
-
-        impl MountOperation {
-            /// The names in metrics, in order.
-            pub(crate) const LABELS: &'static [&'static str] = &[$($label),*];
-        }
-    };
-}
-
-operations! {
-    Lookup = "lookup",
-    Forget = "forget",
-    Getattr = "getattr",
-    Setattr = "setattr",
-    Readlink = "readlink",
-    Mknod = "mknod",
-    Mkdir = "mkdir",
-    Unlink = "unlink",
-    Rmdir = "rmdir",
-    Symlink = "symlink",
-    Rename = "rename",
-    Link = "link",
-    Open = "open",
-    Create = "create",
-    Read = "read",
-    Write = "write",
-    Flush = "flush",
-    Release = "release",
-    Fsync = "fsync",
-    Opendir = "opendir",
-    Readdir = "readdir",
-    Releasedir = "releasedir",
-    Fsyncdir = "fsyncdir",
-    Statfs = "statfs",
-    Setxattr = "setxattr",
-    Getxattr = "getxattr",
-    Listxattr = "listxattr",
-    Removexattr = "removexattr",
-    Fallocate = "fallocate",
-    CopyFileRange = "copy_file_range",
-    Lseek = "lseek",
-    Ioctl = "ioctl",
-    Lock = "lock",
-}
+use crate::mount_metrics::{self, MountOperation};
 
 /// A request of the kernel. It ends when it is dropped.
 pub(crate) struct MountRequest {

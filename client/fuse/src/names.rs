@@ -12,8 +12,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, ContentStamp, DEPTH_MAX, InodeId};
 use fuser::INodeNo;
 
-use crate::attr::{inode, node};
-use crate::ops::SeenAttributes;
+use crate::attr::{SeenAttributes, inode, node};
 
 /// Most names remembered of one inode.
 const NAMES_MAX: usize = 16;
@@ -203,7 +202,7 @@ mod tests {
     use eggs_proto::{InodeKind, Name, NewAttributes, ShardId};
 
     use super::*;
-    use crate::attr::further_node;
+    use crate::attr::{SeenAttributes, further_node};
 
     fn place(name: &str) -> EntryName {
         EntryName {

@@ -19,8 +19,7 @@ use tokio::sync::OwnedMutexGuard;
 use crate::content::FileContent;
 use crate::drafts::KeptDraft;
 use crate::errno::{Errno, FsResult};
-use crate::loans::HeldLoan;
-use crate::ops::LentFile;
+use crate::loans::{HeldLoan, LentFile};
 use crate::publish_barrier::PublishGate;
 use crate::xattrs::Xattrs;
 

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use eggs_proto::cdc::EntryName;
-use eggs_proto::{Attributes, FileTime, InodeId, Name, NameHash};
+use eggs_proto::shard::{Dentry, ListEntry};
+use eggs_proto::{FileTime, InodeId, Name, NameHash, Time};
 use fuser::INodeNo;
 use parking_lot::Mutex;
 
@@ -132,11 +133,19 @@ impl OpenFiles {
     }
 
     /// The new files of a directory, in the order of listings.
-    pub(crate) fn in_directory(&self, dir: InodeId) -> Vec<((NameHash, Name), Attributes)> {
+    pub(crate) fn in_directory(&self, dir: InodeId) -> Vec<ListEntry> {
         let tables = self.0.lock();
         let files = tables.new_files.get(&dir).into_iter().flatten();
-        let seen =
-            files.filter_map(|(key, node)| Some((key.clone(), node.view.lock().attributes?)));
+        let seen = files.filter_map(|((hash, name), node)| {
+            let attributes = node.view.lock().attributes;
+            let dentry = Dentry {
+                inode: attributes?.inode,
+                created: Time(0),
+                attributes,
+            };
+            let (hash, name) = (*hash, name.clone());
+            Some(ListEntry { hash, name, dentry })
+        });
         seen.collect()
     }
 

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use eggs_client::FileReader;
 use parking_lot::Mutex;
 
-use crate::cluster::told;
 use crate::errno::{Errno, FsResult};
 
 /// How long a failure is repeated. The kernel asks again within microseconds.
@@ -47,7 +46,7 @@ impl HandleReader {
             return Err(errno);
         }
         let read = self.of(stored).read_at(offset, len as usize).await;
-        read.map_err(told).inspect_err(|&errno| {
+        read.map_err(Errno::from).inspect_err(|&errno| {
             let mut failed = self.failed.lock();
             if failed.len() < FAILURES_MAX {
                 let at = Instant::now();

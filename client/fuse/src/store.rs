@@ -12,7 +12,6 @@ use eggs_proto::{
     Refusal, Xattr,
 };
 
-use crate::cluster::told;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::mount_metrics;
@@ -277,7 +276,7 @@ impl FileSystem {
         let (client, place) = (&self.cluster.client, self.cluster.place(&file.place));
         let replaces = (!file.core.is_new()).then_some(file.attributes.inode);
         let near = replaces.unwrap_or(place.dir);
-        let attributes = (new_attributes(&file.attributes), file.attributes.ctime);
+        let (attributes, ctime) = (new_attributes(&file.attributes), file.attributes.ctime);
         let fresh = || client.create_content(place.dir, near);
         file.content
             .inode
@@ -311,7 +310,7 @@ impl FileSystem {
             {
                 draft.set_xattr(Xattr { name, value }).await?;
             }
-            StepResult::Ok(draft.save_draft(content, attributes, terms).await?)
+            StepResult::Ok(draft.save_draft(content, attributes, ctime, terms).await?)
         };
         let saved = saved.await;
         // After a refusal a new file keeps its inode, and with it its reserved name.
@@ -346,7 +345,7 @@ impl FileSystem {
                 file.attributes = ended;
             }
             DraftFate::SetAside if file.core.gives_draft_up() && ended.size > 0 => {
-                mount_metrics::count_set_aside();
+                mount_metrics::add_to(|all| &all.set_aside, 1);
                 let path = self.names.lock().path(&file.place);
                 let replace = if file.core.is_new() { "" } else { " --replace" };
                 tracing::warn!(
@@ -423,7 +422,7 @@ fn judge(
         Err(StepError::Local(Errno::NOENT | Errno::STALE)) if is_about_draft => {
             (StepOutcome::DraftEnded, Errno::IO)
         }
-        Err(StepError::Cluster(error)) => (StepOutcome::Failed, told(error)),
+        Err(StepError::Cluster(error)) => (StepOutcome::Failed, Errno::from(error)),
         Err(StepError::Local(errno)) => (StepOutcome::Failed, errno),
     }
 }

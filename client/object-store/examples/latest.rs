@@ -8,9 +8,8 @@
 use std::error::Error;
 use std::net::SocketAddr;
 
-use eggs_client::{Client, ClientConfig, credentials};
+use eggs_client::{Client, ClientConfig};
 use eggs_object_store::{EggsStore, ObjectTree};
-use eggs_rpc::{Credentials, PeerRole};
 use object_store::path::Path;
 use object_store::{
     Error as StoreError, ObjectStore, ObjectStoreExt as _, PutMode, WriteMultipart,
@@ -62,9 +61,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let usage = "usage: latest REGISTRY_ADDRESS DIRECTORY";
     let registry: SocketAddr = args.next().ok_or(usage)?.parse()?;
     let directory = args.next().ok_or(usage)?;
-    let secret = credentials::default_secret_path(registry).ok_or("no home directory")?;
-    let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
-    let client = Client::connect(ClientConfig::new(vec![registry], credentials, "latest")).await?;
+    let config = ClientConfig::from_secret_file(vec![registry], None, "latest")?;
+    let client = Client::connect(config).await?;
     let store = EggsStore::new(ObjectTree::open(client, &directory).await?);
     publish_latest(&store).await?;
     let pointer = store.get(&Path::from("prices/latest")).await?;

@@ -1,9 +1,6 @@
 //! Copying and renaming.
 
-use eggs_client::{ClientError, RenameEntry};
-use eggs_proto::Refusal;
-use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::Replace;
+use eggs_client::{ClientError, EntryName, Refusal, RenameEntry, Replace};
 
 use crate::directories::RACES_MAX;
 use crate::object_error::{failed, leads_nowhere};

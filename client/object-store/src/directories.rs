@@ -9,10 +9,11 @@
 //! An implicit directory has the access time 0. The mark is an attribute because the coordinator
 //! sets those in the step that makes the directory.
 
-use eggs_client::ClientError;
-use eggs_proto::cdc::RemovalCondition;
-use eggs_proto::shard::{NameScope, SortedEntry, SortedListing};
-use eggs_proto::{Attributes, FileTime, InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Refusal};
+use eggs_client::proto::LIST_ENTRIES_MAX;
+use eggs_client::{
+    Attributes, ClientError, FileTime, InodeId, Name, NameScope, NewAttributes, Refusal,
+    RemovalCondition, SortedEntry, SortedListing,
+};
 
 use crate::object_error::{failed, leads_nowhere};
 use crate::properties::xattr_name;

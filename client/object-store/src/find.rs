@@ -5,9 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use eggs_client::{ClientError, FileReader};
-use eggs_proto::shard::Dentry;
-use eggs_proto::{Attributes, FileTime, InodeId, InodeKind, Refusal};
+use eggs_client::{
+    Attributes, ClientError, Dentry, FileReader, FileTime, InodeId, InodeKind, Refusal,
+};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 
 use crate::directories::is_implicit;

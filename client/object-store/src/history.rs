@@ -1,8 +1,6 @@
 //! The versions of a key: its object, and the snapshots of its name.
 
-use eggs_client::was_shown;
-use eggs_proto::shard::{Snapshot, SnapshotKind};
-use eggs_proto::{FileTime, InodeId, InodeKind, Time};
+use eggs_client::{FileTime, InodeId, InodeKind, Snapshot, SnapshotKind, Time, was_shown};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use crate::object_error::failed;
@@ -277,8 +275,7 @@ impl ObjectTree {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::SnapshotKey;
-    use eggs_proto::{Name, ShardId};
+    use eggs_client::{Name, ShardId, SnapshotKey};
 
     use super::*;
 

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use eggs_proto::{BadName, Name};
+use eggs_client::{BadName, Name};
 
 use crate::ObjectError;
 
@@ -25,16 +25,16 @@ pub struct ObjectKey {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadKey {
     /// One of its parts cannot be the name of a file or directory.
-    #[error("a part of it cannot be a name: {0}")]
+    #[error("a segment is not a valid file name: {0}")]
     Part(#[from] BadName),
     /// More than [`KEY_BYTES_MAX`] bytes.
     #[error("it exceeds {KEY_BYTES_MAX} bytes")]
     TooLong,
     /// One of its parts is [`RESERVED_NAME`].
-    #[error("'{RESERVED_NAME}' is kept for uploads")]
+    #[error("'{RESERVED_NAME}' is reserved for multipart uploads")]
     Reserved,
     /// It ends with `/`, and the operation needs a file.
-    #[error("it stands for a directory, which takes only 4 KiB of content, in one piece")]
+    #[error("a key that ends with '/' is a directory: it allows only a single PUT of up to 4 KiB")]
     Directory,
 }
 

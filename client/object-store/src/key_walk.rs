@@ -7,8 +7,8 @@
 
 use std::collections::VecDeque;
 
-use eggs_proto::shard::{NameScope, SortedEntry, SortedListing, SortedPage};
-use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
+use eggs_client::proto::LIST_ENTRIES_MAX;
+use eggs_client::{InodeId, NameScope, SortedEntry, SortedListing, SortedPage};
 use futures::future::{BoxFuture, FutureExt as _, try_join_all};
 
 use crate::directories::{is_directory, is_implicit, listing_of};

@@ -61,12 +61,12 @@ pub use key::{BadKey, KEY_BYTES_MAX, ObjectKey, RESERVED_NAME};
 pub use key_walk::{KeyEntry, KeyListing, KeyWalk, common_prefix};
 pub use object_error::ObjectError;
 pub use object_tree::{ObjectOwner, ObjectTree};
-pub use object_version::ObjectVersion;
+pub use object_version::{BadVersion, ObjectVersion};
 pub use object_writer::{ObjectWriter, PutCondition};
 pub use properties::{ObjectProperties, ObjectTags};
 pub use record::{
     ChecksumKind, ChecksumMethod, ObjectChecksum, ObjectDigest, ObjectRecord, PartSummary,
 };
 pub use store::EggsStore;
-pub use uploads::{ListedUpload, OpenUpload, PART_NUMBER_MAX, PartWriter, UploadId};
+pub use uploads::{BadUploadId, ListedUpload, OpenUpload, PART_NUMBER_MAX, PartWriter, UploadId};
 pub use versioning::{VersionId, Versioning, VersioningChange};

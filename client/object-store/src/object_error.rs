@@ -2,8 +2,7 @@
 
 use std::fmt;
 
-use eggs_client::ClientError;
-use eggs_proto::Refusal;
+use eggs_client::{ClientError, Refusal};
 
 use crate::BadKey;
 
@@ -17,13 +16,13 @@ pub enum ObjectError {
         key: String,
     },
     /// The key was to be created, and is taken.
-    #[error("there is an object '{key}' already")]
+    #[error("object '{key}' already exists")]
     Exists {
         /// The key.
         key: String,
     },
     /// The object is another version than the caller has seen.
-    #[error("object '{key}' is not, or no longer, the version asked for")]
+    #[error("object '{key}' does not have the expected version; read it again")]
     Changed {
         /// The key.
         key: String,
@@ -42,14 +41,14 @@ pub enum ObjectError {
     },
     /// EggsFS cannot hold both `a` and `a/b`.
     #[error(
-        "'{key}' cannot be written: a part of it is an object, or objects have it as a directory"
+        "'{key}' cannot be written: a prefix of it is an object, or it is a directory with objects"
     )]
     InTheWay {
         /// The key.
         key: String,
     },
     /// No object can have the key.
-    #[error("no object can have the key '{key}': {why}")]
+    #[error("the key '{key}' is invalid: {why}")]
     BadKey {
         /// The key.
         key: String,
@@ -73,7 +72,7 @@ pub enum ObjectError {
         upload: String,
     },
     /// A part was not uploaded, or uploaded again since.
-    #[error("part {number} of the upload of '{key}' was not uploaded, or is another one by now")]
+    #[error("part {number} of the upload of '{key}' was not uploaded, or was replaced")]
     NoPart {
         /// The key.
         key: String,

@@ -3,8 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use eggs_client::{Client, FollowLast};
-use eggs_proto::{InodeId, NewAttributes, Refusal};
+use eggs_client::{Client, FollowLast, InodeId, NewAttributes, Refusal};
 
 use crate::object_error::failed;
 use crate::uploads::SpoolDirectories;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use eggs_proto::{ContentStamp, InodeId};
+use eggs_client::{ContentStamp, InodeId};
 
 /// One content of an object: its ETag and its version. Two objects with the same one have the same
 /// bytes.

@@ -2,9 +2,10 @@
 
 use std::ops::Range;
 
-use eggs_client::{ClientError, FileWriter, Linked, Publication};
-use eggs_proto::shard::{PublishTarget, Replace};
-use eggs_proto::{AttributeChange, InodeId, Refusal, Xattr, XattrMode};
+use eggs_client::{
+    AttributeChange, ClientError, FileWriter, InodeId, Linked, Publication, PublishTarget, Refusal,
+    Replace, Xattr, XattrMode,
+};
 use futures::future::try_join_all;
 
 use crate::directories::RACES_MAX;
@@ -36,7 +37,7 @@ pub enum PutCondition {
 /// comes back.
 pub struct ObjectWriter {
     tree: ObjectTree,
-    key: ObjectKey,
+    pub(crate) key: ObjectKey,
     dir: InodeId,
     /// The content. That of a key which ends with `/` never leaves the memory of the writer.
     file: FileWriter,

@@ -3,10 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use eggs_client::ClientError;
-use eggs_proto::{
-    InodeId, Refusal, XATTR_VALUE_BYTES_MAX, Xattr, XattrMode, XattrName, xattrs_fit,
-};
+use eggs_client::proto::{XATTR_VALUE_BYTES_MAX, xattrs_fit};
+use eggs_client::{ClientError, InodeId, Refusal, Xattr, XattrMode, XattrName};
 use object_store::{Attribute, Attributes};
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -5,7 +5,8 @@
 //! **Invariant:** a record counts only for the content that it names. After an append or an edit on
 //! a mount, and on a copy made with `cp -a`, the object has no record.
 
-use eggs_proto::{XATTR_VALUE_BYTES_MAX, Xattr};
+use eggs_client::Xattr;
+use eggs_client::proto::XATTR_VALUE_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 
 use crate::properties::xattr;
@@ -159,7 +160,7 @@ fn encode(value: &impl Serialize) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{InodeId, InodeKind, ShardId};
+    use eggs_client::{InodeId, InodeKind, ShardId};
 
     use super::*;
 

@@ -1,8 +1,9 @@
 //! Deleting objects and versions.
 
-use eggs_client::ClientError;
-use eggs_proto::shard::{DiscardVersion, MarkDeleted, MarkerKind, Replace};
-use eggs_proto::{AttributeChange, InodeId, NewTime, Refusal, Time};
+use eggs_client::{
+    AttributeChange, ClientError, DiscardVersion, InodeId, MarkDeleted, MarkerKind, NewTime,
+    Refusal, Replace, Time,
+};
 
 use crate::directories::{IMPLICIT, RACES_MAX};
 use crate::history::HistoryEntry;

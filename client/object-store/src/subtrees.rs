@@ -1,7 +1,6 @@
 //! Directories directly below a tree: buckets.
 
-use eggs_client::ClientError;
-use eggs_proto::{FileTime, LIST_ENTRIES_MAX, Policy, Refusal, SnapshotPolicy};
+use eggs_client::{ClientError, FileTime, Policy, Refusal, SnapshotPolicy};
 
 use crate::key::text_of;
 use crate::object_error::failed;
@@ -14,22 +13,12 @@ impl ObjectTree {
     /// The names of all directories in this one, in order, with the times when they were made.
     /// Empty ones are shown. Of very many, 100,000.
     pub async fn subtrees(&self) -> Result<Vec<(String, FileTime)>, ObjectError> {
-        let (mut found, mut after) = (Vec::new(), None);
-        loop {
-            let page = self.client.list(self.root, after, LIST_ENTRIES_MAX).await;
-            let page = page.map_err(failed(self))?;
-            after = page.cursor();
-            let directories = page
-                .entries
-                .iter()
-                .filter(|entry| entry.dentry.inode.is_directory());
-            found.extend(directories.filter_map(|entry| {
-                let name = text_of(&entry.name)?.to_owned();
-                Some((name, entry.dentry.created.into()))
-            }));
-            if !page.more || after.is_none() || found.len() > SUBTREES_MAX {
-                break;
-            }
+        let entries = self.client.list_subdirectories(self.root, SUBTREES_MAX);
+        let mut found = Vec::new();
+        for entry in entries.await.map_err(failed(self))? {
+            found.extend(
+                text_of(&entry.name).map(|name| (name.to_owned(), entry.dentry.created.into())),
+            );
         }
         found.sort();
         found.truncate(SUBTREES_MAX);

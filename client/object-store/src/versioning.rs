@@ -3,8 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use eggs_client::ClientError;
-use eggs_proto::{AttributeChange, InodeId, Policy, Refusal, SnapshotPolicy, Time};
+use eggs_client::{AttributeChange, ClientError, InodeId, Policy, Refusal, SnapshotPolicy, Time};
 use serde::{Deserialize, Serialize};
 
 use crate::object_error::failed;
@@ -159,7 +158,7 @@ impl ObjectTree {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{InodeKind, ShardId};
+    use eggs_client::{InodeKind, ShardId};
 
     use super::*;
 

@@ -6,9 +6,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
-use eggs_client::{Client, ClientConfig};
+use eggs_client::{Client, ClientConfig, Credentials, PeerRole};
 use eggs_object_store::{EggsStore, ObjectTree};
-use eggs_rpc::{Credentials, PeerRole};
 use futures::TryStreamExt as _;
 use url::Url;
 

@@ -5,10 +5,10 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use eggs_client::blocking::{BlockingClient, BlockingError, Listing, OpenMode, RangeRead};
-use eggs_client::{ClientConfig, FollowLast, credentials};
-use eggs_proto::shard::Replace;
-use eggs_proto::{ContentStamp, InodeId};
-use eggs_rpc::{Credentials, CredentialsError, PeerRole};
+use eggs_client::{
+    ClientConfig, ContentStamp, Credentials, CredentialsError, FollowLast, InodeId, PeerRole,
+    Replace, credentials,
+};
 use pyo3::exceptions::{PyFileNotFoundError, PyPermissionError, PyValueError};
 use pyo3::{Bound, Py, PyAny, PyErr, PyResult, Python, pyclass, pymethods};
 

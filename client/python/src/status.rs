@@ -1,6 +1,7 @@
 //! Attributes in the order of `os.stat_result`.
 
-use eggs_proto::{Attributes, FileTime, InodeKind, MODE_MASK, SPECIAL_MASK};
+use eggs_client::proto::{MODE_MASK, SPECIAL_MASK};
+use eggs_client::{Attributes, FileTime, InodeKind};
 
 const DIRECTORY: u32 = 0o040_000;
 const REGULAR: u32 = 0o100_000;

@@ -126,7 +126,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-client",
         ],
     ),
-    ("eggs-object-store", &["eggs-proto", "eggs-client"]),
+    ("eggs-object-store", &["eggs-client"]),
     (
         "eggs-s3",
         &[

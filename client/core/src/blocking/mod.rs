@@ -9,13 +9,11 @@
 //! use std::io::{Read as _, Write as _};
 //!
 //! use eggs_client::blocking::{BlockingClient, OpenMode};
-//! use eggs_client::{ClientConfig, credentials};
-//! use eggs_rpc::{Credentials, PeerRole};
+//! use eggs_client::ClientConfig;
 //!
 //! let registry = "127.0.0.1:10001".parse()?;
-//! let secret = credentials::default_secret_path(registry).ok_or("no home directory")?;
-//! let credentials = Credentials::from_file(&secret, PeerRole::Client)?;
-//! let client = BlockingClient::connect(ClientConfig::new(vec![registry], credentials, "example"))?;
+//! let config = ClientConfig::from_secret_file(vec![registry], None, "example")?;
+//! let client = BlockingClient::connect(config)?;
 //!
 //! let mut writer = client.create("/greeting", OpenMode::Replace, 0o644)?;
 //! writer.write_all(b"hello")?;

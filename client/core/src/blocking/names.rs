@@ -6,8 +6,6 @@ use eggs_proto::{Name, Refusal};
 
 use super::client::{BlockingClient, own_attributes};
 use super::error::BlockingError;
-use crate::client::Client;
-use crate::error::ClientError;
 use crate::namespace::RenameEntry;
 use crate::path::{FollowLast, Resolved};
 
@@ -25,7 +23,7 @@ impl BlockingClient {
     pub fn read_link(&self, path: impl AsRef<[u8]>) -> Result<Vec<u8>, BlockingError> {
         self.wait(async |client| {
             let found = client.resolve(path, FollowLast::No).await?;
-            Ok(client.read_link(found.inode).await?.to_vec())
+            client.read_link(found.inode).await
         })
     }
 
@@ -44,7 +42,10 @@ impl BlockingClient {
     /// Deletes a file or symlink, which becomes a snapshot.
     pub fn remove_file(&self, path: impl AsRef<[u8]>) -> Result<(), BlockingError> {
         self.wait(async |client| {
-            let entry = entry_name(client, path.as_ref()).await?;
+            let entry = client.parent_of(path).await?;
+            if entry.must_be_directory {
+                return Err(Refusal::IsDirectory.into());
+            }
             client.unlink(entry.dir, &entry.name, None).await
         })
     }
@@ -75,16 +76,4 @@ impl BlockingClient {
             client.rename(entry, replace).await
         })
     }
-}
-
-/// Resolves a path whose last part must be a name.
-async fn entry_name(client: &Client, path: &[u8]) -> Result<EntryName, ClientError> {
-    let found = client.parent_of(path).await?;
-    if found.must_be_directory {
-        return Err(Refusal::IsDirectory.into());
-    }
-    Ok(EntryName {
-        dir: found.dir,
-        name: found.name,
-    })
 }

@@ -10,6 +10,8 @@ use super::client::BlockingClient;
 use super::error::BlockingError;
 use super::process_bound::PerProcess;
 use super::ranges::RangeRead;
+use crate::client::Client;
+use crate::error::ClientError;
 use crate::path::FollowLast;
 use crate::read::FileReader;
 
@@ -31,10 +33,7 @@ pub struct BlockingReader {
 impl BlockingClient {
     /// Opens a file for reading.
     pub fn open(&self, path: impl AsRef<[u8]>) -> Result<BlockingReader, BlockingError> {
-        let reader = self.wait(async |client| {
-            let found = client.resolve(path, FollowLast::Yes).await?;
-            client.open(found.inode).await
-        })?;
+        let reader = self.wait(async |client| open_path(client, path.as_ref()).await)?;
         Ok(BlockingReader::new(self, reader))
     }
 
@@ -54,28 +53,23 @@ impl BlockingClient {
         &self,
         paths: &[P],
     ) -> Result<Vec<BlockingReader>, (usize, BlockingError)> {
-        let mut failed = 0;
-        let readers = self.wait(async |client| {
-            let opens = paths.iter().enumerate().map(async |(at, path)| {
-                let open = async {
-                    let found = client.resolve(path, FollowLast::Yes).await?;
-                    client.open(found.inode).await
-                };
-                open.await.map_err(|error| (at, error))
-            });
-            let readers = stream::iter(opens).buffered(OPENS_IN_FLIGHT).try_collect();
-            let readers: Result<Vec<_>, _> = readers.await;
-            readers.map_err(|(at, error)| {
-                failed = at;
-                error
-            })
+        let mut readers = Vec::with_capacity(paths.len());
+        let opened = self.wait(async |client| {
+            let opens = paths.iter().map(|path| open_path(client, path.as_ref()));
+            let mut opens = stream::iter(opens).buffered(OPENS_IN_FLIGHT);
+            while let Some(reader) = opens.try_next().await? {
+                readers.push(BlockingReader::new(self, reader));
+            }
+            Ok(())
         });
-        let readers = readers.map_err(|error| (failed, error))?;
-        let readers = readers.into_iter();
-        Ok(readers
-            .map(|reader| BlockingReader::new(self, reader))
-            .collect())
+        opened.map_err(|error| (readers.len(), error))?;
+        Ok(readers)
     }
+}
+
+async fn open_path(client: &Client, path: &[u8]) -> Result<Arc<FileReader>, ClientError> {
+    let found = client.resolve(path, FollowLast::Yes).await?;
+    client.open(found.inode).await
 }
 
 impl BlockingReader {
@@ -141,7 +135,7 @@ impl Seek for BlockingReader {
             SeekFrom::Current(by) => self.position.checked_add_signed(by),
             SeekFrom::End(by) => self.content.size.checked_add_signed(by),
         };
-        let outside = || io::Error::new(io::ErrorKind::InvalidInput, "a seek before the file");
+        let outside = || io::Error::new(io::ErrorKind::InvalidInput, "seek to a negative offset");
         self.position = position.ok_or_else(outside)?;
         Ok(self.position)
     }

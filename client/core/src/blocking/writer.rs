@@ -185,10 +185,13 @@ struct Place {
 }
 
 impl Place {
-    /// Those of the old file, or else those of a new one with these permissions.
+    /// The new file keeps the owner and the permissions of the old one, if there is one.
     fn attributes(&self, mode: u32) -> NewAttributes {
-        self.old
-            .map_or_else(|| own_attributes(mode), kept_attributes)
+        let mut new = own_attributes(mode);
+        if let Some(old) = self.old {
+            (new.mode, new.uid, new.gid) = (old.mode, old.uid, old.gid);
+        }
+        new
     }
 
     fn publication(self, replace: Replace, attributes: NewAttributes) -> Publication {
@@ -234,17 +237,6 @@ async fn place_of(client: &Client, path: &[u8]) -> Result<Place, ClientError> {
         return Err(Refusal::IsDirectory.into());
     }
     Ok(place)
-}
-
-/// The new file keeps the owner and the permissions of the old one.
-const fn kept_attributes(old: Attributes) -> NewAttributes {
-    NewAttributes {
-        mode: old.mode,
-        uid: old.uid,
-        gid: old.gid,
-        mtime: None,
-        atime: None,
-    }
 }
 
 impl BlockingWriter {

@@ -20,7 +20,7 @@ pub enum CacheError {
         path: PathBuf,
     },
     /// The size is out of range.
-    #[error("a cache of {bytes} bytes is not possible: it takes 16 MiB to 16 TiB")]
+    #[error("the cache size of {bytes} bytes is out of range: choose 16 MiB to 16 TiB")]
     Size {
         /// The requested size, in bytes.
         bytes: u64,

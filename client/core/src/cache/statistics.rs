@@ -1,7 +1,5 @@
 //! Counters of a cache.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
 /// Counters of a [`ReadCache`](super::ReadCache) since it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CacheStatistics {
@@ -23,38 +21,4 @@ pub struct CacheStatistics {
     pub failures: u64,
     /// Size of the slots in use, in bytes.
     pub used_bytes: u64,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct CacheCounters {
-    pub hits: AtomicU64,
-    pub hit_bytes: AtomicU64,
-    pub misses: AtomicU64,
-    pub filled_bytes: AtomicU64,
-    pub dropped_bytes: AtomicU64,
-    pub evicted: AtomicU64,
-    pub damaged: AtomicU64,
-    pub failures: AtomicU64,
-}
-
-/// Adds to a counter.
-pub(super) fn count(counter: &AtomicU64, by: u64) {
-    counter.fetch_add(by, Ordering::Relaxed);
-}
-
-impl CacheCounters {
-    pub fn read(&self, used_bytes: u64) -> CacheStatistics {
-        let of = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
-        CacheStatistics {
-            hits: of(&self.hits),
-            hit_bytes: of(&self.hit_bytes),
-            misses: of(&self.misses),
-            filled_bytes: of(&self.filled_bytes),
-            dropped_bytes: of(&self.dropped_bytes),
-            evicted: of(&self.evicted),
-            damaged: of(&self.damaged),
-            failures: of(&self.failures),
-            used_bytes,
-        }
-    }
 }

@@ -101,7 +101,8 @@ impl SlotStore {
         slot: u32,
         name: &ChunkName,
         present: u16,
-        (first, bytes): (usize, &[u8]),
+        first: usize,
+        bytes: &[u8],
     ) -> io::Result<u16> {
         let mut label = SlotLabel {
             name: *name,
@@ -159,9 +160,9 @@ mod tests {
     fn pages_come_back_and_are_joined_by_others() {
         let store = store();
         let (one, two) = (vec![1; PAGE_BYTES], vec![2; 2 * PAGE_BYTES]);
-        let present = store.write(2, &NAME, 0, (4, &one)).unwrap();
+        let present = store.write(2, &NAME, 0, 4, &one).unwrap();
         assert_eq!(present, 1 << 4);
-        let present = store.write(2, &NAME, present, (5, &two)).unwrap();
+        let present = store.write(2, &NAME, present, 5, &two).unwrap();
         assert_eq!(present, 0b111 << 4);
         let all = ChunkPages { first: 4, count: 3 };
         assert_eq!(read(&store, &NAME, all), Some([one, two].concat()));
@@ -184,14 +185,14 @@ mod tests {
             store.slot_at(2),
             store.slot_at(2) + SLOT_BYTES as u64 - 1,
         ] {
-            store.write(2, &NAME, 0, (0, &bytes)).unwrap();
+            store.write(2, &NAME, 0, 0, &bytes).unwrap();
             assert!(read(&store, &NAME, pages).is_some());
             store.file.write_all_at(b"x", at).unwrap();
             assert_eq!(read(&store, &NAME, pages), None, "byte {at}");
         }
         // After a crash, a label may belong to the bytes of another chunk.
         let other = ChunkName { chunk: 4, ..NAME };
-        store.write(2, &other, 0, (0, &bytes)).unwrap();
+        store.write(2, &other, 0, 0, &bytes).unwrap();
         let label = SlotLabel {
             name: NAME,
             present: u16::MAX,
@@ -214,10 +215,10 @@ mod tests {
             found
         };
         let first = store(8);
-        first.write(2, &NAME, 0, (0, &[1; PAGE_BYTES])).unwrap();
+        first.write(2, &NAME, 0, 0, &[1; PAGE_BYTES]).unwrap();
         assert_eq!(labels(&store(8)), [2]);
         assert_eq!(labels(&store(9)), [0; 0]);
-        store(9).write(7, &NAME, 0, (0, &[1; PAGE_BYTES])).unwrap();
+        store(9).write(7, &NAME, 0, 0, &[1; PAGE_BYTES]).unwrap();
         file.set_len(file_bytes(9) - 1).unwrap();
         assert_eq!(labels(&store(9)), [0; 0]);
         file.write_all_at(b"garbage", 3).unwrap();

@@ -78,7 +78,8 @@ impl OutdatedExtent {
     /// if the policy by age says so. Inline extents and holes are never outdated.
     pub(crate) fn of(
         extent: Extent,
-        (file, now): (&Attributes, Time),
+        file: &Attributes,
+        now: Time,
         policies: &PolicySet,
         domains: ClassDomains,
     ) -> Option<Self> {
@@ -127,15 +128,11 @@ mod tests {
     const WRITTEN: Time = Time(100 * DAY_MS);
     const LARGE: ClassDomains = ClassDomains { hdd: 14, flash: 14 };
 
-    /// The target of an extent of a file with this age in ms. It moves to HDD after a day.
-    fn target(
-        (size, data, parity, class): (u64, u8, u8, StorageClass),
-        domains: ClassDomains,
-        age_ms: u64,
-    ) -> Option<String> {
+    /// The target of an extent on HDD of a file with this age in ms. Files move to HDD after a day.
+    fn target(size: u64, scheme: Scheme, domains: ClassDomains, age_ms: u64) -> Option<String> {
         let body = ExtentBody::Blocks {
-            class,
-            layout: ExtentLayout::for_size(size, Scheme { data, parity }, 4096),
+            class: Hdd,
+            layout: ExtentLayout::for_size(size, scheme, 4096),
             blocks: Vec::new(),
         };
         let file = Attributes {
@@ -156,20 +153,33 @@ mod tests {
         policies.age.hdd_after_ms = Some(DAY_MS);
         let offset = 0;
         let extent = Extent { offset, size, body };
-        let outdated = OutdatedExtent::of(
-            extent,
-            (&file, Time(WRITTEN.0 + age_ms)),
-            &policies,
-            domains,
-        )?;
+        let outdated =
+            OutdatedExtent::of(extent, &file, Time(WRITTEN.0 + age_ms), &policies, domains)?;
         Some(format!("{} {}", outdated.plan.scheme, outdated.plan.class))
     }
 
     #[test]
     fn scheme_and_class_count_and_stripes_do_not() {
-        assert_eq!(target((5 * MIB, 10, 4, Hdd), LARGE, 0), None);
-        assert_eq!(target((5 * MIB, 1, 2, Hdd), LARGE, 0).unwrap(), "10+4 HDD");
-        assert_eq!(target((MIB, 4, 4, Hdd), LARGE, 0).unwrap(), "4+4 FLASH");
+        assert_eq!(
+            target(
+                5 * MIB,
+                Scheme {
+                    data: 10,
+                    parity: 4
+                },
+                LARGE,
+                0
+            ),
+            None
+        );
+        assert_eq!(
+            target(5 * MIB, Scheme { data: 1, parity: 2 }, LARGE, 0).unwrap(),
+            "10+4 HDD"
+        );
+        assert_eq!(
+            target(MIB, Scheme { data: 4, parity: 4 }, LARGE, 0).unwrap(),
+            "4+4 FLASH"
+        );
     }
 
     #[test]
@@ -194,17 +204,30 @@ mod tests {
 
     #[test]
     fn an_old_file_stays_on_hard_disks() {
-        assert_eq!(target((MIB, 4, 4, Hdd), LARGE, DAY_MS), None);
-        assert_eq!(target((MIB, 1, 2, Hdd), LARGE, DAY_MS).unwrap(), "4+4 HDD");
+        assert_eq!(
+            target(MIB, Scheme { data: 4, parity: 4 }, LARGE, DAY_MS),
+            None
+        );
+        assert_eq!(
+            target(MIB, Scheme { data: 1, parity: 2 }, LARGE, DAY_MS).unwrap(),
+            "4+4 HDD"
+        );
     }
 
     #[test]
     fn a_class_with_too_few_domains_is_no_target() {
         for (hdd, flash) in [(14, 0), (14, 7), (5, 4)] {
             let domains = ClassDomains { hdd, flash };
-            assert_eq!(target((MIB, 4, 4, Hdd), domains, 0), None, "{domains:?}");
+            assert_eq!(
+                target(MIB, Scheme { data: 4, parity: 4 }, domains, 0),
+                None,
+                "{domains:?}"
+            );
         }
         let domains = ClassDomains { hdd: 7, flash: 7 };
-        assert_eq!(target((MIB, 4, 4, Hdd), domains, 0).unwrap(), "4+4 FLASH");
+        assert_eq!(
+            target(MIB, Scheme { data: 4, parity: 4 }, domains, 0).unwrap(),
+            "4+4 FLASH"
+        );
     }
 }

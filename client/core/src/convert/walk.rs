@@ -105,10 +105,10 @@ impl ConversionBatch {
         let (map, visit) = (client.map(), &visit);
         // A collector may have fetched its map long ago, but it knows the date.
         let now = eggs_rpc::clock::agreed_date().unwrap_or(map.time);
-        let cluster = (ClassDomains::of(&map), now);
+        let domains = ClassDomains::of(&map);
         let results = stream::iter(&self.files).map(|(file, attributes)| async move {
             match self
-                .visit_file(client, (*file, *attributes), cluster, visit)
+                .visit_file(client, *file, *attributes, domains, now, visit)
                 .await
             {
                 // The file was removed or replaced after it was listed.
@@ -123,19 +123,17 @@ impl ConversionBatch {
     async fn visit_file(
         &self,
         client: &Client,
-        (file, attributes): (InodeId, Option<Attributes>),
-        (domains, now): (ClassDomains, Time),
+        file: InodeId,
+        attributes: Option<Attributes>,
+        domains: ClassDomains,
+        now: Time,
         visit: &impl AsyncFn(OutdatedFile),
     ) -> Result<(), ClientError> {
         let attributes = match attributes {
             Some(attributes) => attributes,
             None => client.stat(file).await?,
         };
-        let source = ExtentSource {
-            file,
-            cookie: None,
-            version: None,
-        };
+        let source = ExtentSource::current(file);
         let (mut next, mut is_first) = ((attributes.physical_bytes > 0).then_some(0), true);
         while let Some(offset) = next {
             let page = client
@@ -144,7 +142,7 @@ impl ConversionBatch {
                 .await?;
             next = page.extents.last().map(Extent::end).filter(|_| page.more);
             let policies = client.policies(self.dir).await?;
-            let judge = |extent| OutdatedExtent::of(extent, (&attributes, now), &policies, domains);
+            let judge = |extent| OutdatedExtent::of(extent, &attributes, now, &policies, domains);
             let mut extents: Vec<_> = page.extents.into_iter().filter_map(judge).collect();
             if attributes.links > 1 && extents.iter().any(OutdatedExtent::loses_parity) {
                 let owners = client.owners(file).await?;

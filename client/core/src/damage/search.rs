@@ -177,7 +177,7 @@ impl DamageSearch<'_> {
     }
 
     /// Leaves out the rest of the current part. Returns true if that may have left out files.
-    pub fn skip_part(&mut self) -> bool {
+    pub(super) fn skip_part(&mut self) -> bool {
         let has_more = self.next.take().is_some() || !self.candidates.is_empty();
         self.candidates.clear();
         has_more

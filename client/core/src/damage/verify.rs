@@ -147,11 +147,7 @@ impl Client {
         file: InodeId,
         offset: u64,
     ) -> Result<Option<Extent>, ClientError> {
-        let source = ExtentSource {
-            file,
-            cookie: None,
-            version: None,
-        };
+        let source = ExtentSource::current(file);
         match self.inner.extents(source, offset, self.deadline()).await {
             Err(error) if is_gone(&error) => Ok(None),
             page => Ok(page?.extents.into_iter().find(|one| one.offset == offset)),

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::client::Inner;
 use crate::error::ClientError;
-use crate::read::is_temporary;
+use crate::reports::RefusedRead;
 
 /// Time-out of a probe. The request itself records a time-out as a failure.
 const ANSWER: Duration = Duration::from_secs(2);
@@ -20,16 +20,16 @@ pub(crate) const NO_BLOCK: BlockId = BlockId(0);
 ///
 /// The service becomes trusted again if it replies as fast as a read expects. The reply may be the
 /// page or a permanent refusal, because both need a working disk.
-pub(crate) fn probe(inner: &Inner, service: BlockServiceId, block: (BlockId, Checksum)) {
+pub(crate) fn probe(inner: &Inner, service: BlockServiceId, block: BlockId, checksum: Checksum) {
     let Some(inner) = inner.shared() else {
         return;
     };
     inner.runtime.clone().spawn(async move {
         let began = Instant::now();
-        let request = inner.read_request(service, block, (0, 1));
+        let request = inner.read_request(service, block, checksum, 0..1);
         let is_well = match inner.block(service, &request, Bytes::new(), ANSWER).await {
             Ok(_) => true,
-            Err(ClientError::Block { refusal, .. }) => !is_temporary(&refusal),
+            Err(ClientError::Block { refusal, .. }) => !RefusedRead::from(&refusal).is_temporary,
             Err(_) => false,
         };
         if is_well && began.elapsed() <= inner.latencies.hedge_after() {

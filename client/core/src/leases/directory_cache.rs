@@ -154,6 +154,14 @@ pub(crate) struct WantedLease {
     pub(crate) detail: LeaseDetail,
 }
 
+/// A request for a lease that the client has sent at the time `asked`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SentLeaseRequest {
+    pub(crate) dir: InodeId,
+    pub(crate) query_stamp: QueryStamp,
+    pub(crate) asked: Duration,
+}
+
 impl CachedDirectory {
     fn is_leased(&self, now: Duration) -> bool {
         now < self.until
@@ -279,20 +287,15 @@ impl DirectoryCache {
         QueryStamp(self.clock)
     }
 
-    /// Records the answer to a request for a lease that was sent at `asked`.
-    pub(crate) fn answered(
-        &mut self,
-        (asked, now): (Duration, Duration),
-        (dir, query_stamp): (InodeId, QueryStamp),
-        lease: Option<Lease>,
-    ) {
+    /// Records the answer to a request for a lease.
+    pub(crate) fn answered(&mut self, now: Duration, sent: SentLeaseRequest, lease: Option<Lease>) {
         self.clock += 1;
         let listing = self.clock;
-        let files = self.take_lease((asked, now), (dir, query_stamp), lease);
+        let files = self.take_lease(now, sent, lease);
         let origin = FileOrigin {
-            dir,
+            dir: sent.dir,
             listing,
-            asked,
+            asked: sent.asked,
         };
         self.files.end_request(origin, files);
     }
@@ -300,12 +303,12 @@ impl DirectoryCache {
     /// Returns the files of the lease whose names this client has not changed meanwhile.
     fn take_lease(
         &mut self,
-        (asked, now): (Duration, Duration),
-        (dir, query_stamp): (InodeId, QueryStamp),
+        now: Duration,
+        sent: SentLeaseRequest,
         lease: Option<Lease>,
     ) -> Vec<LeasedFile> {
-        let mut files = Vec::new();
-        let Some(directory) = self.directories.get_mut(&dir) else {
+        let (mut files, query_stamp) = (Vec::new(), sent.query_stamp);
+        let Some(directory) = self.directories.get_mut(&sent.dir) else {
             return files;
         };
         directory.asking = false;
@@ -315,7 +318,7 @@ impl DirectoryCache {
         };
         directory.size = lease.attributes.size;
         if !directory.is_recalled {
-            directory.until = asked + Duration::from_millis(lease.ms.into());
+            directory.until = sent.asked + Duration::from_millis(lease.ms.into());
         }
         let told = match lease.names {
             LeasedNames::AsKnown => None,
@@ -468,7 +471,8 @@ impl DirectoryCache {
     pub(crate) fn learn_name(
         &mut self,
         now: Duration,
-        (dir, name): (InodeId, &Name),
+        dir: InodeId,
+        name: &Name,
         query_stamp: QueryStamp,
         stands: NameState,
     ) {
@@ -520,7 +524,8 @@ impl DirectoryCache {
     /// known.
     pub(crate) fn end(
         &mut self,
-        (dir, query_stamp): (InodeId, QueryStamp),
+        dir: InodeId,
+        query_stamp: QueryStamp,
         names: &[(Name, NameState)],
         at: Option<Time>,
     ) {

@@ -48,11 +48,7 @@ struct LeaseState {
 
 /// Returns the time of a clock that also runs while the machine sleeps, because leases expire then.
 fn now() -> Duration {
-    let time = clock_gettime(ClockId::Boottime);
-    Duration::new(
-        u64::try_from(time.tv_sec).unwrap_or(0),
-        u32::try_from(time.tv_nsec).unwrap_or(0),
-    )
+    Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
 }
 
 /// A number that no other client has. From the operating system: the generators of a thread go on
@@ -117,9 +113,8 @@ impl PendingChange<'_> {
             return; // the cache was dropped since then
         }
         for part in &self.parts {
-            let names = part.names.iter().map(|name| (name.clone(), tell(name)));
-            let about = (part.dir, part.begun);
-            state.cache.end(about, &names.collect::<Vec<_>>(), at);
+            let names = Vec::from_iter(part.names.iter().map(|name| (name.clone(), tell(name))));
+            state.cache.end(part.dir, part.begun, &names, at);
         }
         if let Some(file) = self.file {
             state.cache.end_file(file);

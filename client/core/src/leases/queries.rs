@@ -6,7 +6,7 @@ use eggs_cluster::{Deadline, GroupCall};
 use eggs_proto::shard::{Dentry, LeaseRequest, ListEntry, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{Attributes, InodeId, LEASE_MS, Name};
 
-use super::directory_cache::{DirectoryUse, KnownContent, NameState, QueryStamp};
+use super::directory_cache::{DirectoryUse, KnownContent, NameState, QueryStamp, SentLeaseRequest};
 use super::{DirectoryLeases, now};
 use crate::client::{Client, Inner};
 use crate::raw::QUERY_ATTEMPT;
@@ -106,15 +106,16 @@ impl Inner {
     /// Caches the dentry that the shard returned for a name.
     pub(crate) fn learn_name(
         &self,
-        place: (InodeId, &Name),
+        dir: InodeId,
+        name: &Name,
         query_stamp: QueryStamp,
         found: Option<&Dentry>,
     ) {
         let stands = found.map_or(NameState::Free, |dentry| {
             NameState::Inode(dentry.inode, dentry.created)
         });
-        let mut state = self.leases.0.lock();
-        state.cache.learn_name(now(), place, query_stamp, stands);
+        let cache = &mut self.leases.0.lock().cache;
+        cache.learn_name(now(), dir, name, query_stamp, stands);
     }
 
     /// Caches the attributes that the shard returned for a directory.
@@ -139,8 +140,11 @@ impl Inner {
         let mut asking = LeaseAttempt {
             leases: &self.leases,
             client,
-            asked,
-            about: (dir, wanted.query_stamp),
+            sent: SentLeaseRequest {
+                dir,
+                query_stamp: wanted.query_stamp,
+                asked,
+            },
             lease: None,
         };
         let shard = dir.shard();
@@ -169,8 +173,7 @@ impl Inner {
 struct LeaseAttempt<'a> {
     leases: &'a DirectoryLeases,
     client: u64,
-    asked: Duration,
-    about: (InodeId, QueryStamp),
+    sent: SentLeaseRequest,
     lease: Option<eggs_proto::shard::Lease>,
 }
 
@@ -178,8 +181,7 @@ impl Drop for LeaseAttempt<'_> {
     fn drop(&mut self) {
         let mut state = self.leases.0.lock();
         if state.client == self.client {
-            let times = (self.asked, now());
-            state.cache.answered(times, self.about, self.lease.take());
+            state.cache.answered(now(), self.sent, self.lease.take());
         }
     }
 }

@@ -35,7 +35,7 @@ async fn answer_recalls(inner: Weak<Inner>, cluster: ClusterClient, shard: Shard
     loop {
         let request = RecallRequest { owner, answered };
         let deadline = Deadline::after(2 * LONG_LEASE);
-        let polled = poll_recall(&cluster, (shard, request), LONG_LEASE, deadline).await;
+        let polled = poll_recall(&cluster, shard, request, LONG_LEASE, deadline).await;
         if let Err(error) = &polled {
             tracing::debug!(%shard, %error, "cannot wait for recalls of leases");
             tokio::time::sleep(RETRY_PAUSE).await;

@@ -11,7 +11,9 @@ use eggs_shard::leader::{Fate, Leases, Reign, Turn};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
-use super::directory_cache::{DirectoryCache, DirectoryUse, NameState, QueryStamp};
+use super::directory_cache::{
+    DirectoryCache, DirectoryUse, NameState, QueryStamp, SentLeaseRequest,
+};
 
 const DIR: InodeId = InodeId::ROOT;
 const CLIENTS: usize = 3;
@@ -181,9 +183,15 @@ impl World {
             Event::LeaseTold(who, client, (query_stamp, asked), lease) => {
                 let (now, actor) = (self.now, &mut self.actors[who]);
                 if actor.client == client {
-                    actor
-                        .known
-                        .answered((asked, now), (DIR, query_stamp), lease);
+                    actor.known.answered(
+                        now,
+                        SentLeaseRequest {
+                            dir: DIR,
+                            query_stamp,
+                            asked,
+                        },
+                        lease,
+                    );
                 }
             }
             Event::NameAsked(who, client, query_stamp, name) => {
@@ -194,9 +202,7 @@ impl World {
             Event::NameTold(who, client, query_stamp, (name, stands)) => {
                 let (now, actor) = (self.now, &mut self.actors[who]);
                 if actor.client == client {
-                    actor
-                        .known
-                        .learn_name(now, (DIR, &name), query_stamp, stands);
+                    actor.known.learn_name(now, DIR, &name, query_stamp, stands);
                 }
             }
             Event::AttributesTold(who, client, query_stamp, attributes) => {
@@ -238,7 +244,7 @@ impl World {
                     let at = change.to.map(|_| at);
                     actor
                         .known
-                        .end((DIR, change.begun), &[(change.name, stands)], at);
+                        .end(DIR, change.begun, &[(change.name, stands)], at);
                     actor.busy = false;
                 }
             }
@@ -465,16 +471,24 @@ fn a_change_that_is_answered_after_a_lease_tells_nothing() {
         attributes: World::new(0).attributes(),
         names: LeasedNames::All(vec![leased]),
     };
-    known.answered((now, now), (DIR, wanted.query_stamp), Some(lease));
+    known.answered(
+        now,
+        SentLeaseRequest {
+            dir: DIR,
+            query_stamp: wanted.query_stamp,
+            asked: now,
+        },
+        Some(lease),
+    );
     assert_eq!(known.name(now, DIR, &name), NameState::Unknown, "under way");
     let mine = NameState::Inode(file(1), Time(1));
-    known.end((DIR, begun), &[(name.clone(), mine)], Some(Time(1)));
+    known.end(DIR, begun, &[(name.clone(), mine)], Some(Time(1)));
     assert_eq!(known.name(now, DIR, &name), NameState::Unknown);
     assert_eq!(known.attributes(now, DIR), None);
     assert_eq!(known.attributes(now, file(2)), None);
     let query_stamp = known.query_stamp();
     let other = NameState::Inode(file(2), Time(2));
-    known.learn_name(now, (DIR, &name), query_stamp, other);
+    known.learn_name(now, DIR, &name, query_stamp, other);
     assert_eq!(known.name(now, DIR, &name), other);
 }
 
@@ -500,7 +514,15 @@ fn a_lease_tells_nothing_about_files_that_the_client_changes_meanwhile() {
         attributes: attributes(DIR, 4, Time(1)),
         names: LeasedNames::All(files.map(leased).to_vec()),
     };
-    known.answered((now, now), (DIR, wanted.query_stamp), Some(lease));
+    known.answered(
+        now,
+        SentLeaseRequest {
+            dir: DIR,
+            query_stamp: wanted.query_stamp,
+            asked: now,
+        },
+        Some(lease),
+    );
     let cached = |known: &DirectoryCache, now| files.map(|it| known.content(now, it).is_some());
     assert_eq!(cached(&known, now), [false, false, true, true]);
     assert_eq!(known.listing(now, DIR).map(|all| all.len()), Some(4));

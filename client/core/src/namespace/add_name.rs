@@ -1,8 +1,8 @@
 //! Hard links.
 
+use eggs_proto::InodeId;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::AddName;
-use eggs_proto::{InodeId, Name};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -20,7 +20,14 @@ impl Client {
         file: InodeId,
     ) -> Result<(), ClientError> {
         if source.dir == target.dir && file.shard() == source.dir.shard() {
-            return self.change_names(source, target.name, file, None).await;
+            let change = AddName {
+                dir: source.dir,
+                source: source.name,
+                name: target.name,
+                file,
+                over: None,
+            };
+            return self.shard_change(file.shard(), change).await.map(drop);
         }
         let operation = CdcOperation::Link {
             file,
@@ -28,35 +35,5 @@ impl Client {
             target,
         };
         self.cdc(operation).await
-    }
-
-    /// Gives a file the name `name` in the directory of `source`. It must stand for the inode
-    /// `over`, or be reserved by the transient file `over`. Fails with `Changed` if that is not so.
-    pub async fn add_name_over(
-        &self,
-        source: EntryName,
-        name: Name,
-        file: InodeId,
-        over: InodeId,
-    ) -> Result<(), ClientError> {
-        self.change_names(source, name, file, Some(over)).await
-    }
-
-    async fn change_names(
-        &self,
-        source: EntryName,
-        name: Name,
-        file: InodeId,
-        over: Option<InodeId>,
-    ) -> Result<(), ClientError> {
-        let change = AddName {
-            dir: source.dir,
-            source: source.name,
-            name,
-            file,
-            over,
-        };
-        self.shard_change(source.dir.shard(), change).await?;
-        Ok(())
     }
 }

@@ -29,16 +29,23 @@ pub(crate) struct ExtentSource {
     pub(crate) version: Option<InodeId>,
 }
 
+impl ExtentSource {
+    /// The current content of a published file.
+    pub(crate) const fn current(file: InodeId) -> Self {
+        Self {
+            file,
+            cookie: None,
+            version: None,
+        }
+    }
+}
+
 impl Client {
     /// Returns all extents of a linked file, in order.
     pub async fn extents(&self, file: InodeId) -> Result<Vec<Extent>, ClientError> {
         let deadline = self.deadline();
         let mut all: Vec<Extent> = Vec::new();
-        let mut source = ExtentSource {
-            file,
-            cookie: None,
-            version: None,
-        };
+        let mut source = ExtentSource::current(file);
         loop {
             let offset = all.last().map_or(0, Extent::end);
             let page = self.inner.extents(source, offset, deadline).await?;
@@ -59,20 +66,17 @@ impl Client {
 impl Inner {
     pub(crate) async fn extents(
         &self,
-        ExtentSource {
-            file,
-            cookie,
-            version,
-        }: ExtentSource,
+        source: ExtentSource,
         offset: u64,
         deadline: Deadline,
     ) -> Result<ExtentPage, ClientError> {
+        let file = source.file;
         let query = ShardQuery::Extents {
             file,
             offset,
             limit: EXTENTS_LIMIT,
-            cookie,
-            version,
+            cookie: source.cookie,
+            version: source.version,
         };
         let reply = self.query(file.shard(), query, deadline).await?;
         let ShardReply::Extents {

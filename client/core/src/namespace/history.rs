@@ -1,11 +1,11 @@
 //! Versions of one name.
 
-use eggs_proto::shard::{ShardQuery, ShardReply, Snapshot, SnapshotKey};
-use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, Time};
+use eggs_proto::shard::{Snapshot, SnapshotKey};
+use eggs_proto::{InodeId, Name, Time};
 
+use super::snapshots::SnapshotPage;
 use crate::client::Client;
 use crate::error::ClientError;
-use crate::raw::shard::unexpected;
 
 /// Maximum number of old versions that [`Client::history`] reads, oldest first.
 const VERSIONS_MAX: usize = 1 << 16;
@@ -23,15 +23,8 @@ impl Client {
             created: Time(0),
         };
         loop {
-            let query = ShardQuery::Snapshots {
-                dir,
-                after: Some(after),
-                limit: LIST_ENTRIES_MAX.min(64 << (versions.len() / 64).min(6)),
-            };
-            let reply = self.shard_query(dir.shard(), query).await?;
-            let ShardReply::Snapshots { snapshots, more } = reply else {
-                return Err(unexpected(dir.shard()));
-            };
+            let limit = 64 << (versions.len() / 64).min(6);
+            let SnapshotPage { snapshots, more } = self.snapshots(dir, Some(after), limit).await?;
             let seen = snapshots.len();
             let same = snapshots
                 .into_iter()

@@ -1,7 +1,7 @@
 //! Directory listings.
 
-use eggs_proto::shard::{DirectoryCursor, ListEntry, ShardQuery, ShardReply};
-use eggs_proto::{Attributes, InodeId, LIST_ENTRIES_MAX};
+use eggs_proto::shard::{Dentry, DirectoryCursor, ListEntry, ShardQuery, ShardReply};
+use eggs_proto::{InodeId, LIST_ENTRIES_MAX};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use crate::client::Client;
@@ -36,7 +36,7 @@ impl Client {
     /// Returns at most 4,096 entries per call. Entries on other shards come without attributes.
     ///
     /// ```no_run
-    /// # async fn list(client: eggs_client::Client, dir: eggs_proto::InodeId)
+    /// # async fn list(client: eggs_client::Client, dir: eggs_client::InodeId)
     /// # -> Result<(), eggs_client::ClientError> {
     /// let mut after = None;
     /// loop {
@@ -77,35 +77,42 @@ impl Client {
         limit: u32,
     ) -> Result<Page, ClientError> {
         let Page { mut entries, more } = self.list(dir, after, limit).await?;
-        let elsewhere = entries.iter().enumerate();
-        let elsewhere = elsewhere.filter(|(_, entry)| entry.dentry.attributes.is_none());
-        let stats: Vec<_> = elsewhere
-            .map(|(at, entry)| self.stat_if_there(at, entry.dentry.inode))
-            .collect();
-        let mut stats = stream::iter(stats).buffer_unordered(STATS_IN_FLIGHT);
-        let mut gone = false;
-        while let Some((at, found)) = stats.try_next().await? {
-            match found {
-                Some(attributes) => entries[at].dentry.attributes = Some(attributes),
-                None => gone = true,
+        let mut stats = Vec::new();
+        for entry in &mut entries {
+            if entry.dentry.attributes.is_none() {
+                stats.push(self.fill_attributes(&mut entry.dentry));
             }
         }
-        if gone {
-            entries.retain(|entry| entry.dentry.attributes.is_some());
-        }
+        let stats = stream::iter(stats).buffer_unordered(STATS_IN_FLIGHT);
+        stats.try_collect::<()>().await?;
+        entries.retain(|entry| entry.dentry.attributes.is_some());
         Ok(Page { entries, more })
     }
 
-    /// Fetches the attributes of entry number `at`; `None` if its inode no longer exists.
-    async fn stat_if_there(
+    /// Fetches the attributes of a dentry. Leaves them out if its inode no longer exists.
+    async fn fill_attributes(&self, dentry: &mut Dentry) -> Result<(), ClientError> {
+        match self.stat(dentry.inode).await {
+            Err(error) if error.is_not_found() => {}
+            found => dentry.attributes = Some(found?),
+        }
+        Ok(())
+    }
+
+    /// Lists the subdirectories of a directory. Stops after the page that exceeds `limit` of them.
+    pub async fn list_subdirectories(
         &self,
-        at: usize,
-        inode: InodeId,
-    ) -> Result<(usize, Option<Attributes>), ClientError> {
-        match self.stat(inode).await {
-            Ok(attributes) => Ok((at, Some(attributes))),
-            Err(error) if error.is_not_found() => Ok((at, None)),
-            Err(error) => Err(error),
+        dir: InodeId,
+        limit: usize,
+    ) -> Result<Vec<ListEntry>, ClientError> {
+        let (mut found, mut after) = (Vec::new(), None);
+        loop {
+            let page = self.list(dir, after, LIST_ENTRIES_MAX).await?;
+            after = page.cursor().filter(|_| page.more);
+            let entries = page.entries.into_iter();
+            found.extend(entries.filter(|entry| entry.dentry.inode.is_directory()));
+            if after.is_none() || found.len() > limit {
+                return Ok(found);
+            }
         }
     }
 }

@@ -58,16 +58,14 @@ impl Inner {
         name: &Name,
         deadline: Deadline,
     ) -> Result<Dentry, ClientError> {
-        let (place, query_stamp) = ((dir, name), self.query_stamp());
-        let name = name.clone();
-        let query = ShardQuery::Lookup { dir, name };
+        let query_stamp = self.query_stamp();
+        let query = ShardQuery::Lookup {
+            dir,
+            name: name.clone(),
+        };
         let answer: Result<Dentry, _> = self.query(dir.shard(), query, deadline).await;
-        match &answer {
-            Ok(dentry) => self.learn_name(place, query_stamp, Some(dentry)),
-            Err(ClientError::Refused(Refusal::NotFound)) => {
-                self.learn_name(place, query_stamp, None)
-            }
-            Err(_) => {}
+        if matches!(answer, Ok(_) | Err(ClientError::Refused(Refusal::NotFound))) {
+            self.learn_name(dir, name, query_stamp, answer.as_ref().ok());
         }
         answer
     }

@@ -88,7 +88,8 @@ impl Client {
         change: impl ChangeRequest<Reply = ()>,
     ) -> Result<(), ClientError> {
         let reply = self.shard_change(dir.shard(), change).await;
-        self.inner.policies.clear();
+        self.inner.policies.own.lock().clear();
+        self.inner.policies.effective.lock().clear();
         reply
     }
 }
@@ -150,16 +151,6 @@ impl Inner {
         };
         remember(&self.policies.own, dir, own.clone());
         Ok(own)
-    }
-}
-
-impl PolicyCache {
-    fn clear(&self) {
-        let mut own = self.own.lock();
-        own.clear();
-        drop(own);
-        let mut effective = self.effective.lock();
-        effective.clear();
     }
 }
 

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use eggs_cluster::{Deadline, QuotaDemand, QuotaVerdict};
 use eggs_proto::registry::SetQuota;
-use eggs_proto::{
-    DEPTH_MAX, InodeId, LIST_ENTRIES_MAX, QuotaCharge, QuotaLimits, QuotaUse, Refusal,
-};
+use eggs_proto::shard::ListEntry;
+use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, Refusal};
 
 use crate::client::Client;
 use crate::error::ClientError;
@@ -51,7 +50,7 @@ impl Client {
         &self,
         dirs: &[InodeId],
     ) -> Result<BTreeMap<InodeId, Vec<u8>>, ClientError> {
-        let mut names: BTreeMap<InodeId, BTreeMap<InodeId, Vec<u8>>> = BTreeMap::new();
+        let mut names: BTreeMap<InodeId, BTreeMap<InodeId, Name>> = BTreeMap::new();
         let mut paths = self.inner.start.paths();
         for dir in dirs {
             let (mut at, mut way) = (*dir, Vec::new());
@@ -63,7 +62,9 @@ impl Client {
                     Err(error) => return Err(error),
                 };
                 if let std::collections::btree_map::Entry::Vacant(unknown) = names.entry(parent) {
-                    unknown.insert(self.names_of_directories(parent).await?);
+                    let below = self.list_subdirectories(parent, usize::MAX).await?;
+                    let named = |entry: ListEntry| (entry.dentry.inode, entry.name);
+                    unknown.insert(below.into_iter().map(named).collect());
                 }
                 way.push((parent, at));
                 at = parent;
@@ -74,32 +75,11 @@ impl Client {
                     break;
                 };
                 let separator: &[u8] = if above == b"/" { b"" } else { b"/" };
-                let path = [above, separator, name].concat();
+                let path = [above, separator, name.as_bytes()].concat();
                 paths.insert(child, path);
             }
         }
         paths.retain(|dir, _| dirs.contains(dir));
         Ok(paths)
-    }
-
-    async fn names_of_directories(
-        &self,
-        dir: InodeId,
-    ) -> Result<BTreeMap<InodeId, Vec<u8>>, ClientError> {
-        let (mut names, mut after) = (BTreeMap::new(), None);
-        loop {
-            let page = self.list(dir, after, LIST_ENTRIES_MAX).await?;
-            let directories = page
-                .entries
-                .iter()
-                .filter(|entry| entry.dentry.inode.is_directory());
-            names.extend(
-                directories.map(|entry| (entry.dentry.inode, entry.name.as_bytes().to_vec())),
-            );
-            after = page.cursor();
-            if !page.more || after.is_none() {
-                return Ok(names);
-            }
-        }
     }
 }

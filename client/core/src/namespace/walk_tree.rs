@@ -28,7 +28,7 @@ pub struct TreeEntry {
 ///
 /// ```no_run
 /// # async fn walk(client: eggs_client::Client) -> Result<(), eggs_client::ClientError> {
-/// let mut walk = client.walk_tree(eggs_proto::InodeId::ROOT);
+/// let mut walk = client.walk_tree(eggs_client::InodeId::ROOT);
 /// while let Some(entry) = walk.next().await? {
 ///     println!("{}", String::from_utf8_lossy(&entry.path));
 /// }

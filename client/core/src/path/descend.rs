@@ -7,10 +7,8 @@ use crate::client::Client;
 use crate::error::ClientError;
 
 impl Client {
-    /// What the last of `names` stands for, each of the others being a directory in the one before.
-    /// Symlinks are not followed, so the way never leaves `dir`: one on the way is refused with
-    /// `NotDirectory`. The attributes are always there. Refused with `NotFound` if there are no
-    /// names.
+    /// Looks up a sequence of names below `dir`, and returns the last dentry with its attributes.
+    /// Does not follow symlinks, so the lookup never leaves `dir`.
     pub async fn descend(&self, dir: InodeId, names: &[Name]) -> Result<Dentry, ClientError> {
         let deadline = self.deadline();
         let (mut at, mut left) = (dir, names);

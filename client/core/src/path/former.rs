@@ -6,11 +6,12 @@
 
 use std::collections::BTreeSet;
 
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Snapshot;
 use eggs_proto::{InodeId, Name, Refusal};
 use futures::stream::{self, StreamExt as _};
 
-use super::resolve_old::{OldEntry, Versions};
+use super::resolve_old::Versions;
 use super::walk::{PathStep, PathWalk};
 use crate::client::Client;
 use crate::error::ClientError;
@@ -25,7 +26,7 @@ const IN_FLIGHT: usize = 16;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WayDirectory {
     /// Its parent and its name.
-    pub entry: OldEntry,
+    pub entry: EntryName,
     /// The directory.
     pub inode: InodeId,
     /// The old version that owns it, if it is removed.

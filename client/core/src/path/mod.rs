@@ -9,5 +9,5 @@ mod walk;
 
 pub use former::{PathVersions, WayDirectory};
 pub use resolve::{FollowLast, NewEntry, Resolved};
-pub use resolve_old::{OldEntry, Versions};
+pub use resolve_old::Versions;
 pub(crate) use start::PathStart;

@@ -4,6 +4,7 @@
 //! through removed directories. Symlinks are not followed, because their old targets may have
 //! changed.
 
+use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{Dentry, ShardQuery, Snapshot};
 use eggs_proto::{InodeId, Name, Refusal, Time};
 
@@ -12,20 +13,11 @@ use crate::client::Client;
 use crate::error::ClientError;
 use crate::namespace::{held_at, is_kept, was_shown};
 
-/// A name in a directory that may be removed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OldEntry {
-    /// The directory.
-    pub dir: InodeId,
-    /// The name.
-    pub name: Name,
-}
-
 /// All versions of one name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Versions {
-    /// Directory and name.
-    pub entry: OldEntry,
+    /// Directory and name. The directory may be removed.
+    pub entry: EntryName,
     /// The current version, if the name is taken.
     pub current: Option<Dentry>,
     /// Old versions, in the order of their removal.
@@ -147,7 +139,7 @@ impl Client {
             Err(error) => return Err(error),
         };
         let old = self.history(dir, &name).await?;
-        let entry = OldEntry { dir, name };
+        let entry = EntryName { dir, name };
         Ok(Versions {
             entry,
             current,

@@ -1,5 +1,6 @@
 //! Requests to a block service.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -73,14 +74,15 @@ impl Inner {
         fallible_step(|| name(service, request), asking).await
     }
 
-    /// The request for pages of a block: the first one, and how many. A restricted client proves
-    /// that it has seen the extent.
+    /// The request for pages of a block. A restricted client proves that it has seen the extent.
     pub(crate) const fn read_request(
         &self,
         service: BlockServiceId,
-        (block, checksum): (BlockId, Checksum),
-        (page, pages): (u32, u32),
+        block: BlockId,
+        checksum: Checksum,
+        pages: Range<u32>,
     ) -> BlockRequest {
+        let (page, pages) = (pages.start, pages.end - pages.start);
         match self.places {
             None => BlockRequest::Read {
                 service,

@@ -194,7 +194,8 @@ pub(crate) fn unexpected(shard: ShardId) -> ClientError {
 /// Answers a recall, and waits for the next one. Returns `None` if none comes within `patience`.
 pub(crate) async fn poll_recall(
     cluster: &ClusterClient,
-    (shard, request): (ShardId, RecallRequest),
+    shard: ShardId,
+    request: RecallRequest,
     patience: Duration,
     deadline: Deadline,
 ) -> Result<Option<RecallId>, ClientError> {

@@ -46,11 +46,7 @@ pub(super) fn assemble(
             Some(reassemble) => reassemble.put(&store, first, bytes),
             None => decoded.extend(pages(index, first, bytes)),
         },
-    )
-    .map_err(|_| ReadFailure {
-        usable: 0,
-        may_recover: false,
-    })?;
+    )?;
     let mut full: BTreeMap<u8, Vec<BytesMut>> = assemblies
         .into_iter()
         .map(|(index, reassemble)| (index, reassemble.finish(&store)))

@@ -13,7 +13,8 @@ use crate::client::Inner;
 pub(super) async fn read_cached(
     inner: &Inner,
     extent: &Extent,
-    (part, mut memory): (ExtentPart<'_>, BytesMut),
+    part: ExtentPart<'_>,
+    mut memory: BytesMut,
     deadline: Deadline,
 ) -> Result<ReadPages, ReadFailure> {
     let key = ContentKey::of(part.place.file, extent);

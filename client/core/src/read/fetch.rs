@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::BytesMut;
 use eggs_cluster::Deadline;
-use eggs_proto::block::{BlockRefusal, BlockReply};
+use eggs_proto::block::BlockReply;
 use eggs_proto::{BlockState, Checksum, ExtentBlock, ExtentLayout, InodeId};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::time::{Instant, sleep};
@@ -19,7 +19,7 @@ use crate::client::Inner;
 use crate::error::ClientError;
 use crate::health::{ServiceFault, ServiceStatus, probe};
 use crate::raw::BLOCK_ATTEMPT;
-use crate::reports::{ExtentPosition, blames_block};
+use crate::reports::{ExtentPosition, RefusedRead};
 
 /// Whole pages of an extent.
 #[derive(Clone, Copy)]
@@ -40,6 +40,15 @@ pub(super) struct ReadFailure {
     pub(super) usable: usize,
     /// True if some services were unreachable, so that a retry may succeed.
     pub(super) may_recover: bool,
+}
+
+impl From<eggs_erasure::CodingError> for ReadFailure {
+    fn from(_: eggs_erasure::CodingError) -> Self {
+        Self {
+            usable: 0,
+            may_recover: false,
+        }
+    }
 }
 
 impl ReadFailure {
@@ -95,8 +104,8 @@ pub(super) async fn read_part(
     let wants = wants(&part.layout, part.from, part.to);
     let hedged_read = HedgedRead::new(part.layout, wants, source_quality);
     let mut slots = ReadSlots::cut(part.layout, part.from, part.to, memory);
-    let asked = (part.place, &*blocks);
-    let hedged_read = run(inner, asked, (hedged_read, &mut slots), deadline).await?;
+    let place = part.place;
+    let hedged_read = run(inner, place, &blocks, hedged_read, &mut slots, deadline).await?;
     let may_have_moved = hedged_read.may_have_moved();
     let pages = assemble(hedged_read, slots)?;
     Ok(ReadPages {
@@ -108,8 +117,10 @@ pub(super) async fn read_part(
 /// Sends requests until every wanted page is available or decodable.
 pub(super) async fn run(
     inner: &Inner,
-    (place, blocks): (ExtentPosition, &[ExtentBlock]),
-    (mut hedged_read, slots): (HedgedRead, &mut ReadSlots),
+    place: ExtentPosition,
+    blocks: &[ExtentBlock],
+    mut hedged_read: HedgedRead,
+    slots: &mut ReadSlots,
     deadline: Deadline,
 ) -> Result<HedgedRead, ReadFailure> {
     let mut may_recover = false;
@@ -120,7 +131,7 @@ pub(super) async fn run(
     loop {
         for new in hedged_read.next_fetches() {
             let pieces = pieces(&hedged_read, slots, new);
-            fetches.push(fetch(inner, blocks, (new, pieces), deadline));
+            fetches.push(fetch(inner, blocks, new, pieces, deadline));
         }
         match hedged_read.progress() {
             ReadProgress::Enough => break,
@@ -135,7 +146,7 @@ pub(super) async fn run(
         tokio::select! {
             biased;
             Some(finished) = fetches.next() => {
-                may_recover |= process_result(inner, (place, blocks), &mut hedged_read, finished);
+                may_recover |= process_result(inner, place, blocks, &mut hedged_read, finished);
             }
             () = &mut hedge => {
                 hedged_read.overdue();
@@ -176,7 +187,7 @@ pub(super) fn trust(inner: &Inner, block: &ExtentBlock) -> SourceQuality {
         ServiceStatus::Trusted => SourceQuality::Good,
         ServiceStatus::Suspected => SourceQuality::LastResort,
         ServiceStatus::ProbeDue => {
-            probe(inner, block.service, (block.block, block.checksum));
+            probe(inner, block.service, block.block, block.checksum);
             SourceQuality::LastResort
         }
     }
@@ -201,12 +212,13 @@ fn pieces(hedged_read: &HedgedRead, slots: &mut ReadSlots, fetch: PageFetch) -> 
 async fn fetch(
     inner: &Inner,
     blocks: &[ExtentBlock],
-    (fetch, pieces): (PageFetch, PageBuffers),
+    fetch: PageFetch,
+    pieces: PageBuffers,
     deadline: Deadline,
 ) -> FetchResult {
     let began = Instant::now();
     let result = match blocks.get(usize::from(fetch.index)) {
-        Some(block) => read_pages(inner, block, (fetch.range, pieces), deadline).await,
+        Some(block) => read_pages(inner, block, fetch.range, pieces, deadline).await,
         None => Err(ClientError::Protocol {
             what: "a shard".to_owned(),
         }),
@@ -221,7 +233,8 @@ async fn fetch(
 async fn read_pages(
     inner: &Inner,
     block: &ExtentBlock,
-    (range, pieces): (PageRange, PageBuffers),
+    range: PageRange,
+    pieces: PageBuffers,
     deadline: Deadline,
 ) -> Result<(Vec<Checksum>, PageBuffers), ClientError> {
     let service = block.service;
@@ -230,8 +243,8 @@ async fn read_pages(
     };
     let deadline = inner.cluster.with_grace(deadline);
     let timeout = deadline.clip(BLOCK_ATTEMPT).ok_or_else(late)?;
-    let pages = (range.first, range.len());
-    let request = inner.read_request(service, (block.block, block.checksum), pages);
+    let pages = range.first..range.end;
+    let request = inner.read_request(service, block.block, block.checksum, pages);
     let (parts, outline) = pieces.into_parts();
     let (reply, parts) = inner.block_into(service, &request, parts, timeout).await?;
     match (reply, parts) {
@@ -243,7 +256,8 @@ async fn read_pages(
 /// Processes a result. Returns true if it was a temporary failure.
 fn process_result(
     inner: &Inner,
-    (place, blocks): (ExtentPosition, &[ExtentBlock]),
+    place: ExtentPosition,
+    blocks: &[ExtentBlock],
     hedged_read: &mut HedgedRead,
     finished: FetchResult,
 ) -> bool {
@@ -271,33 +285,14 @@ fn process_result(
             hedged_read.failed(fetch);
             match &error {
                 ClientError::Block { refusal, .. } => {
-                    if blames_block(refusal) {
+                    let refused = RefusedRead::from(refusal);
+                    if refused.blames_block {
                         inner.report(place, block);
                     }
-                    is_temporary(refusal)
+                    refused.is_temporary
                 }
                 _transport => true,
             }
         }
-    }
-}
-
-/// Returns true if a later request may succeed, also because another process took over.
-pub(crate) const fn is_temporary(refusal: &BlockRefusal) -> bool {
-    match refusal {
-        BlockRefusal::Overloaded | BlockRefusal::WrongService | BlockRefusal::DiskFailed(_) => true,
-        BlockRefusal::NotFound
-        | BlockRefusal::BadCertificate
-        | BlockRefusal::Expired
-        | BlockRefusal::BadPayload
-        | BlockRefusal::WasErased
-        | BlockRefusal::BadRange
-        | BlockRefusal::NoSpace
-        | BlockRefusal::Damaged
-        | BlockRefusal::Forbidden
-        | BlockRefusal::Denied(_)
-        | BlockRefusal::Malformed
-        | BlockRefusal::Unreadable
-        | BlockRefusal::Unsupported => false,
     }
 }

@@ -30,7 +30,6 @@ mod slots;
 mod stream;
 
 pub(crate) use buffers::BufferPool;
-pub(crate) use fetch::is_temporary;
 pub(crate) use latencies::ReadLatency;
 pub use reader::FileReader;
 pub(crate) use rebuild::RebuildSource;

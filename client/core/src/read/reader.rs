@@ -42,7 +42,7 @@ const RELOADS_MAX: u32 = 1;
 /// or fails, it decodes the missing pages from other blocks.
 ///
 /// ```no_run
-/// # async fn copy(client: eggs_client::Client, file: eggs_proto::InodeId)
+/// # async fn copy(client: eggs_client::Client, file: eggs_client::InodeId)
 /// # -> Result<(), eggs_client::ClientError> {
 /// let reader = client.open(file).await?;
 /// let mut offset = 0;
@@ -335,7 +335,7 @@ impl FileSource {
                 from,
                 to,
             };
-            let lost = match read_cached(inner, &extent, (part, room), deadline).await {
+            let lost = match read_cached(inner, &extent, part, room, deadline).await {
                 Ok(found) => {
                     if found.may_have_moved {
                         self.layout.refresh_in_background(inner, extent.offset);

@@ -172,12 +172,8 @@ impl RebuildStep<'_> {
         let hedged_read =
             HedgedRead::new(self.layout, self.wants.clone(), source_quality.collect());
         let mut slots = ReadSlots::none(self.layout);
-        let asked = (self.place, self.blocks);
-        let hedged_read = run(inner, asked, (hedged_read, &mut slots), deadline).await?;
-        let undecodable = |_| ReadFailure {
-            usable: 0,
-            may_recover: false,
-        };
+        let (place, blocks) = (self.place, self.blocks);
+        let hedged_read = run(inner, place, blocks, hedged_read, &mut slots, deadline).await?;
         let store = &hedged_read.store;
         let mut assemblies: BTreeMap<u8, BlockAssembly> = hedged_read
             .wants
@@ -192,7 +188,7 @@ impl RebuildStep<'_> {
                 reassemble.put(store, first, bytes);
             }
         };
-        decode_missing(&self.layout, &hedged_read.wants, store, put).map_err(undecodable)?;
+        decode_missing(&self.layout, &hedged_read.wants, store, put)?;
         let finished = assemblies.into_values();
         Ok(finished.flat_map(|one| one.finish(store)).collect())
     }

@@ -83,7 +83,7 @@ impl ReadaheadSegments {
             };
             let (start, end) = (piece.start, piece.end);
             let task = AbortOnDropHandle::new(context.runtime.spawn(inherit(begin(piece, share))));
-            let arriving = task.map(|joined| joined.unwrap_or_else(|_| Err(stopped())));
+            let arriving = task.map(|joined| joined.map_err(|_| ClientError::shutting_down())?);
             let segment = ReadaheadSegment {
                 end,
                 arriving: arriving.boxed().shared(),
@@ -202,11 +202,5 @@ impl PendingRange {
             skip = 0;
         }
         Ok(whole.freeze())
-    }
-}
-
-fn stopped() -> ClientError {
-    ClientError::Deadline {
-        what: "the client, which is shutting down".to_owned(),
     }
 }

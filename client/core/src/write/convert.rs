@@ -6,8 +6,10 @@
 //! **Invariant:** the old blocks match their checksums in the metadata, and the new ones read back
 //! as the same bytes. Both are checked before the last request.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use eggs_proto::shard::{CertifyExtent, ConvertExtent, ExtentProofs, NewExtent};
+use eggs_proto::shard::{ConvertExtent, ExtentProofs, PlacedBlock};
 use eggs_proto::{
     BadPolicyWire, BlockState, Extent, ExtentBlock, ExtentBody, ExtentPlan, InodeId, Refusal,
 };
@@ -18,13 +20,22 @@ use super::encode::{EncodedExtent, encode};
 use super::exclusions::avoided;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
-use super::transient::{NewFile, TransientFile, shutting_down};
+use super::transient::{NewFile, TransientFile};
 use crate::client::Client;
 use crate::convert::OutdatedExtent;
 use crate::error::ClientError;
 use crate::namespace::ExtentSource;
 use crate::raw::shard::unexpected;
 use crate::read::RebuildSource;
+
+/// A file, and the directory whose policies it follows.
+#[derive(Clone, Copy, Debug)]
+pub struct FileInDirectory {
+    /// The directory.
+    pub dir: InodeId,
+    /// The file.
+    pub file: InodeId,
+}
 
 impl Client {
     /// Stores an extent of a file of `dir` as its plan says. The file keeps its version and times.
@@ -34,27 +45,12 @@ impl Client {
     /// if the extent has changed meanwhile.
     pub async fn convert_extent(
         &self,
-        (dir, file): (InodeId, InodeId),
+        FileInDirectory { dir, file }: FileInDirectory,
         OutdatedExtent { extent, plan, .. }: &OutdatedExtent,
     ) -> Result<(), ClientError> {
         let content = self.read_verified(file, extent).await?;
         let encoded = self.encode_anew(content.clone(), *plan).await?;
-        let scratch = NewFile {
-            client: self.clone(),
-            dir: InodeId::ROOT, // a removed directory would refuse the file
-            shard: file.shard(),
-            attributes: NO_ATTRIBUTES,
-            note: format!("conversion of {file}"),
-        };
-        let new = NewExtent {
-            size: encoded.size,
-            class: encoded.class,
-            layout: encoded.layout,
-            checksums: encoded.checksums.clone(),
-            exclude: avoided(&self.inner).failed,
-        };
-        // Dropping the transient file aborts it.
-        let (scratch, placed) = scratch.create_with(new).await?;
+        let (scratch, placed) = self.create_scratch(file, "conversion", &encoded).await?;
         check_complete(placed.len(), *plan)?;
         let proofs = store_blocks(&scratch, 0, encoded, placed).await?;
         let stored = self.certify_completely(&scratch, proofs, *plan).await?;
@@ -73,6 +69,24 @@ impl Client {
         self.shard_change(file.shard(), swap).await?;
         scratch.settle();
         Ok(())
+    }
+
+    /// Creates a transient file for a new extent of `file`. Dropping it aborts it.
+    pub(super) async fn create_scratch(
+        &self,
+        file: InodeId,
+        purpose: &str,
+        encoded: &EncodedExtent,
+    ) -> Result<(Arc<TransientFile>, Vec<PlacedBlock>), ClientError> {
+        let scratch = NewFile {
+            client: self.clone(),
+            dir: InodeId::ROOT, // a removed directory would refuse the file
+            shard: file.shard(),
+            attributes: NO_ATTRIBUTES,
+            note: format!("{purpose} of {file}"),
+        };
+        let extent = encoded.to_request(avoided(&self.inner).failed);
+        scratch.create_with(extent).await
     }
 
     /// Reads the bytes of an extent. A reader checks only pages. This also checks each data block
@@ -116,7 +130,7 @@ impl Client {
         }
         let chunks = self.inner.chunks.clone();
         let work = tokio::task::spawn_blocking(move || encode(&rope, plan, &chunks));
-        let encoded = work.await.map_err(|_| shutting_down())?;
+        let encoded = work.await.map_err(|_| ClientError::shutting_down())?;
         encoded.map_err(|_| Refusal::BadPolicy(BadPolicyWire::Scheme).into())
     }
 
@@ -124,17 +138,11 @@ impl Client {
     async fn certify_completely(
         &self,
         scratch: &TransientFile,
-        ExtentProofs { offset, proofs }: ExtentProofs,
+        proofs: ExtentProofs,
         plan: ExtentPlan,
     ) -> Result<Extent, ClientError> {
         let (file, cookie) = (scratch.file, scratch.cookie);
-        let certify = CertifyExtent {
-            file,
-            cookie,
-            offset,
-            proofs,
-        };
-        self.shard_change(file.shard(), certify).await?;
+        scratch.certify_extent(proofs).await?;
         let source = ExtentSource {
             file,
             cookie: Some(cookie),

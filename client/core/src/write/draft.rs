@@ -32,7 +32,8 @@ impl FileWriter {
     pub async fn save_draft(
         &mut self,
         mut content: Option<&mut Self>,
-        (attributes, ctime): (NewAttributes, FileTime),
+        attributes: NewAttributes,
+        ctime: FileTime,
         terms: DraftTerms,
     ) -> Result<(SavedDraft, Attributes), ClientError> {
         let new = match &mut content {
@@ -111,12 +112,7 @@ impl Client {
         request: RecallRequest,
     ) -> Result<Option<RecallId>, ClientError> {
         let patience = Duration::from_millis(RECALL_POLL_MS);
-        poll_recall(
-            &self.inner.cluster,
-            (shard, request),
-            patience,
-            self.deadline(),
-        )
-        .await
+        let cluster = &self.inner.cluster;
+        poll_recall(cluster, shard, request, patience, self.deadline()).await
     }
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use eggs_erasure::{Codec, CodingError};
-use eggs_proto::{BlockSum, Checksum, ExtentLayout, ExtentPlan, StorageClass};
+use eggs_proto::shard::NewExtent;
+use eggs_proto::{BlockServiceId, BlockSum, Checksum, ExtentLayout, ExtentPlan, StorageClass};
 use eggs_rpc::Payload;
 
 use super::chunk_pool::{CHUNK_BYTES, Chunk, ChunkPool};
@@ -26,6 +27,19 @@ pub(super) struct EncodedExtent {
     /// `D` data blocks, then `P` parity blocks.
     pub(super) blocks: Vec<Payload>,
     pub(super) checksums: Vec<Checksum>,
+}
+
+impl EncodedExtent {
+    /// The request to place its blocks outside of `exclude`.
+    pub(super) fn to_request(&self, exclude: Vec<BlockServiceId>) -> NewExtent {
+        NewExtent {
+            size: self.size,
+            class: self.class,
+            layout: self.layout,
+            checksums: self.checksums.clone(),
+            exclude,
+        }
+    }
 }
 
 /// Lays out the bytes as the plan says, and adds parity.
@@ -85,11 +99,9 @@ impl StripeCoder<'_> {
         let mut parity: Vec<Vec<Chunk>> = (0..scheme.parity).map(|_| self.empty(chunks)).collect();
         let mut sums = vec![BlockSum::default(); scheme.blocks()];
         let codec = Codec::shared(scheme)?;
-        for stripe in 0..self.layout.stripes as usize {
-            let mut at = 0;
-            while at < self.cell() {
-                at += self.step(&codec, (stripe, at), &mut parity, &mut sums)?;
-            }
+        let mut in_block = 0;
+        while in_block < self.layout.stripes as usize * self.cell() {
+            in_block += self.step(&codec, in_block, &mut parity, &mut sums)?;
         }
         let data = (0..self.data()).map(|block| self.block(block));
         let parity = parity.into_iter().map(|block| {
@@ -113,11 +125,11 @@ impl StripeCoder<'_> {
     fn step(
         &self,
         codec: &Codec,
-        (stripe, at): (usize, usize),
+        in_block: usize,
         parity: &mut [Vec<Chunk>],
         sums: &mut [BlockSum],
     ) -> Result<usize, CodingError> {
-        let in_block = stripe * self.cell() + at;
+        let (stripe, at) = (in_block / self.cell(), in_block % self.cell());
         let (number, from) = (in_block / CHUNK_BYTES, in_block % CHUNK_BYTES);
         let mut step = STEP_BYTES.min(self.cell() - at).min(CHUNK_BYTES - from);
         let mut data: Vec<&[u8]> = Vec::with_capacity(self.data());

@@ -25,7 +25,7 @@ pub(super) struct PlacementNeeds {
 pub(super) fn avoided(inner: &Inner) -> AvoidedServices {
     let avoided = inner.service_health.avoided();
     for service in &avoided.probes_due {
-        probe(inner, *service, (NO_BLOCK, Checksum(0)));
+        probe(inner, *service, NO_BLOCK, Checksum(0));
     }
     avoided
 }

@@ -131,7 +131,7 @@ impl Client {
         let now = Instant::now();
         if let Some(file) = pool.take(now) {
             if pool.begins_filling(now) {
-                let filling = self.clone().fill_ahead((shard, dir), shared.clone());
+                let filling = self.clone().fill_ahead(shard, dir, shared.clone());
                 self.inner.runtime.spawn(filling);
             }
             return Ok(file);
@@ -146,7 +146,8 @@ impl Client {
 
     async fn fill_ahead(
         self,
-        (shard, dir): (ShardId, InodeId),
+        shard: ShardId,
+        dir: InodeId,
         pool: Arc<tokio::sync::Mutex<InodePool>>,
     ) {
         let (count, asked) = (RESERVE_FILES_MAX, Instant::now());

@@ -37,6 +37,7 @@ mod writer;
 
 pub(crate) use chunk_pool::ChunkPool;
 pub use commit::{CommitTarget, ReplacedContent};
+pub use convert::FileInDirectory;
 pub use draft::SavedDraft;
 pub(crate) use grants::GrantPools;
 pub(crate) use inode_pool::InodePools;

@@ -1,13 +1,10 @@
 //! Gives an extent whose blocks are gone new ones, with a copy of its bytes. For servers (ADR 70).
 
 use eggs_proto::forward::ContentPiece;
-use eggs_proto::shard::{CertifyExtent, FoundContent, NewExtent, RelinkExtent};
+use eggs_proto::shard::{FoundContent, RelinkExtent};
 use eggs_proto::{Extent, ExtentBody, ExtentPlan, InodeId};
 
-use super::commit::NO_ATTRIBUTES;
-use super::exclusions::avoided;
 use super::store_blocks::store_blocks;
-use super::transient::NewFile;
 use crate::client::Client;
 use crate::error::ClientError;
 
@@ -42,29 +39,9 @@ impl Client {
             stripe_bytes: layout.cell_bytes.saturating_mul(layout.scheme.data.into()),
         };
         let encoded = self.encode_anew(content.into(), plan).await?;
-        let scratch = NewFile {
-            client: self.clone(),
-            dir: InodeId::ROOT,
-            shard: file.shard(),
-            attributes: NO_ATTRIBUTES,
-            note: format!("restore of {file}"),
-        };
-        let new = NewExtent {
-            size: encoded.size,
-            class: encoded.class,
-            layout: encoded.layout,
-            checksums: encoded.checksums.clone(),
-            exclude: avoided(&self.inner).failed,
-        };
-        // Dropping the transient file aborts it.
-        let (scratch, placed) = scratch.create_with(new).await?;
-        let certify = CertifyExtent {
-            file: scratch.file,
-            cookie: scratch.cookie,
-            offset: 0,
-            proofs: store_blocks(&scratch, 0, encoded, placed).await?.proofs,
-        };
-        self.shard_change(file.shard(), certify).await?;
+        let (scratch, placed) = self.create_scratch(file, "restore", &encoded).await?;
+        let proofs = store_blocks(&scratch, 0, encoded, placed).await?;
+        scratch.certify_extent(proofs).await?;
         let relink = RelinkExtent {
             file,
             offset,

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use eggs_proto::shard::{
-    CreateTransient, CreateWithExtent, KeepAlive, NewExtent, NewTransient, PlacedBlock,
-    ScrapTransient, ShardChange, ShardReply, StartedFile,
+    CertifyExtent, CreateTransient, CreateWithExtent, ExtentProofs, KeepAlive, NewExtent,
+    NewTransient, PlacedBlock, ScrapTransient, ShardChange, ShardReply, StartedFile,
 };
 use eggs_proto::{Cookie, InodeId, NewAttributes, ShardId};
 use eggs_trace::inherit;
@@ -36,12 +36,7 @@ impl NewFile {
     /// Takes a file from the pool of reserved inodes. It gets its attributes when it is linked.
     pub(super) async fn reserved(self) -> Result<Arc<TransientFile>, ClientError> {
         let (file, cookie) = self.client.reserved_file(self.shard, self.dir).await?;
-        Ok(Arc::new(TransientFile {
-            client: self.client,
-            file,
-            cookie,
-            settled: AtomicBool::new(false),
-        }))
+        Ok(TransientFile::new(self.client, file, cookie))
     }
 
     /// Creates the file without content.
@@ -87,18 +82,34 @@ async fn make(
             }) => (file, cookie, blocks),
             _other => return Err(unexpected(shard)),
         };
-        let transient = TransientFile {
+        Ok((TransientFile::new(client, file, cookie), blocks))
+    }));
+    making
+        .await
+        .unwrap_or_else(|_| Err(ClientError::shutting_down()))
+}
+
+impl TransientFile {
+    fn new(client: Client, file: InodeId, cookie: Cookie) -> Arc<Self> {
+        Arc::new(Self {
             client,
             file,
             cookie,
             settled: AtomicBool::new(false),
-        };
-        Ok((Arc::new(transient), blocks))
-    }));
-    making.await.unwrap_or_else(|_| Err(shutting_down()))
-}
+        })
+    }
 
-impl TransientFile {
+    /// Sends the proofs of a stored extent to the shard, which makes the extent readable.
+    pub(super) async fn certify_extent(&self, extent: ExtentProofs) -> Result<(), ClientError> {
+        let change = CertifyExtent {
+            file: self.file,
+            cookie: self.cookie,
+            offset: extent.offset,
+            proofs: extent.proofs,
+        };
+        self.client.shard_change(self.file.shard(), change).await
+    }
+
     /// Marks the file as linked or aborted, so that dropping it does nothing.
     pub(super) fn settle(&self) {
         self.settled.store(true, Ordering::Release);
@@ -138,11 +149,4 @@ impl Drop for TransientFile {
 async fn scrap(client: &Client, file: InodeId, cookie: Cookie) -> Result<(), ClientError> {
     let change = ScrapTransient { file, cookie };
     client.shard_change(file.shard(), change).await
-}
-
-/// The error of a cancelled background task. That happens only when its runtime shuts down.
-pub(super) fn shutting_down() -> ClientError {
-    ClientError::Deadline {
-        what: "the client, which is shutting down".to_owned(),
-    }
 }

@@ -5,8 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use eggs_proto::shard::{
-    AddExtent, AddHole, AddInline, CertifyExtent, ChangeRequest, ExtentProofs, NewExtent,
-    PlacedBlock,
+    AddExtent, AddHole, AddInline, ChangeRequest, ExtentProofs, NewExtent, PlacedBlock,
 };
 use eggs_proto::{BadPolicyWire, PolicySet, Refusal};
 use eggs_trace::{fallible_step, inherit};
@@ -19,7 +18,7 @@ use super::exclusions::{PlacementNeeds, avoided, exclusions};
 use super::piece::PieceContent;
 use super::rope::ChunkRope;
 use super::store_blocks::store_blocks;
-use super::transient::{NewFile, TransientFile, shutting_down};
+use super::transient::{NewFile, TransientFile};
 use super::uploader::{FilePiece, FirstError, UploadJob};
 use crate::error::ClientError;
 
@@ -110,21 +109,14 @@ impl UploadWorker {
         match stored {
             Ok(Ok(proofs)) => self.proved.push_back(proofs),
             Ok(Err(error)) => self.failed.set(error),
-            Err(_) => self.failed.set(shutting_down()),
+            Err(_) => self.failed.set(ClientError::shutting_down()),
         }
     }
 
     /// Sends all proofs to the shard.
     async fn certify(&mut self) -> Result<(), ClientError> {
-        while let Some(ExtentProofs { offset, proofs }) = self.proved.front().cloned() {
-            let transient = self.file().await?;
-            self.simple_change(CertifyExtent {
-                file: transient.file,
-                cookie: transient.cookie,
-                offset,
-                proofs,
-            })
-            .await?;
+        while let Some(proofs) = self.proved.front().cloned() {
+            self.file().await?.certify_extent(proofs).await?;
             self.proved.pop_front();
         }
         Ok(())
@@ -195,7 +187,7 @@ impl UploadWorker {
             encode(&bytes, plan, &chunks)
         } else {
             let work = tokio::task::spawn_blocking(move || encode(&bytes, plan, &chunks));
-            work.await.map_err(|_| shutting_down())?
+            work.await.map_err(|_| ClientError::shutting_down())?
         };
         encoded.map_err(|_| Refusal::BadPolicy(BadPolicyWire::Scheme).into())
     }
@@ -214,13 +206,7 @@ impl UploadWorker {
         };
         let exclude = exclusions(&inner.cluster.map(), needs, &avoided(inner));
         let all_welcome = exclude.is_empty();
-        let mut extent = NewExtent {
-            size: encoded.size,
-            class: encoded.class,
-            layout: encoded.layout,
-            checksums: encoded.checksums.clone(),
-            exclude,
-        };
+        let mut extent = encoded.to_request(exclude);
         match self.place_at(offset, extent.clone()).await {
             Err(ClientError::Refused(Refusal::NoSpace { .. })) if !all_welcome => {
                 extent.exclude.clear();

@@ -5,12 +5,11 @@ use std::sync::{Arc, OnceLock};
 use eggs_proto::PolicySet;
 use eggs_proto::shard::ExtentProofs;
 use eggs_trace::TraceContext;
-use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::piece::PieceContent;
-use super::transient::{NewFile, TransientFile, shutting_down};
+use super::transient::{NewFile, TransientFile};
 use super::upload_worker::UploadWorker;
 use crate::error::ClientError;
 
@@ -45,17 +44,14 @@ pub(super) struct ExtentUploader {
 
 /// The first error. The file accepts no more data after it.
 #[derive(Default)]
-pub(super) struct FirstError(Mutex<Option<ClientError>>);
+pub(super) struct FirstError(OnceLock<ClientError>);
 
 impl ExtentUploader {
     /// Starts the task. Without `made`, it creates the file with the first piece.
     pub(super) fn start(plan: NewFile, made: Option<Arc<TransientFile>>) -> Self {
         let (sender, receiver) = mpsc::channel(WAITING_MAX);
         let failed = Arc::new(FirstError::default());
-        let transient: Arc<OnceLock<_>> = Arc::default();
-        if let Some(made) = made {
-            let _ = transient.set(made); // cannot be set yet
-        }
+        let transient = Arc::new(made.map_or_else(OnceLock::new, OnceLock::from));
         let runtime = plan.client.inner.runtime.clone();
         let upload_worker = UploadWorker::new(plan, transient.clone(), failed.clone());
         let task = runtime.spawn(upload_worker.run(receiver));
@@ -70,7 +66,11 @@ impl ExtentUploader {
     /// Waits for room in the queue, then adds the piece that `make` returns.
     pub(super) async fn push(&self, make: impl FnOnce() -> FilePiece) -> Result<(), ClientError> {
         self.failed.check()?;
-        let place = self.jobs.reserve().await.map_err(|_| shutting_down())?;
+        let place = self
+            .jobs
+            .reserve()
+            .await
+            .map_err(|_| ClientError::shutting_down())?;
         place.send(UploadJob::Store(make(), TraceContext::current()));
         Ok(())
     }
@@ -79,8 +79,8 @@ impl ExtentUploader {
     pub(super) async fn drain(&self) -> Result<Vec<ExtentProofs>, ClientError> {
         let (sender, receiver) = oneshot::channel();
         let sent = self.jobs.send(UploadJob::Drain(sender)).await;
-        sent.map_err(|_| shutting_down())?;
-        let proofs = receiver.await.map_err(|_| shutting_down())?;
+        sent.map_err(|_| ClientError::shutting_down())?;
+        let proofs = receiver.await.map_err(|_| ClientError::shutting_down())?;
         self.failed.check()?;
         Ok(proofs)
     }
@@ -89,8 +89,8 @@ impl ExtentUploader {
     pub(super) async fn certify(&self) -> Result<(), ClientError> {
         let (sender, receiver) = oneshot::channel();
         let sent = self.jobs.send(UploadJob::Certify(sender)).await;
-        sent.map_err(|_| shutting_down())?;
-        receiver.await.map_err(|_| shutting_down())?;
+        sent.map_err(|_| ClientError::shutting_down())?;
+        receiver.await.map_err(|_| ClientError::shutting_down())?;
         self.failed.check()
     }
 
@@ -99,7 +99,7 @@ impl ExtentUploader {
         if self.transient.get().is_none() {
             self.drain().await?;
         }
-        self.transient.get().ok_or_else(shutting_down)
+        self.transient.get().ok_or_else(ClientError::shutting_down)
     }
 
     /// Marks the file as linked.
@@ -117,12 +117,10 @@ impl ExtentUploader {
 
 impl FirstError {
     pub(super) fn check(&self) -> Result<(), ClientError> {
-        let failed = self.0.lock();
-        failed.clone().map_or(Ok(()), Err)
+        self.0.get().cloned().map_or(Ok(()), Err)
     }
 
     pub(super) fn set(&self, error: ClientError) {
-        let mut failed = self.0.lock();
-        failed.get_or_insert(error);
+        self.0.get_or_init(|| error);
     }
 }

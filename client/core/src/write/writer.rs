@@ -26,7 +26,7 @@ const ZEROS: [u8; 4096] = [0; 4096];
 /// Writes a new file. Bytes are appended, and the file becomes visible when it is linked.
 ///
 /// ```no_run
-/// # async fn copy(client: eggs_client::Client, dir: eggs_proto::InodeId, attributes: eggs_proto::NewAttributes)
+/// # async fn copy(client: eggs_client::Client, dir: eggs_client::InodeId, attributes: eggs_client::NewAttributes)
 /// # -> Result<(), Box<dyn std::error::Error>> {
 /// let mut writer = client.create(dir, attributes, "copy");
 /// writer.write(b"head").await?;
@@ -201,11 +201,8 @@ impl FileWriter {
             return Ok(());
         }
         self.closed = Some(ClosedReason::Scrapped);
-        match self.uploader.take() {
-            Some(uploader) => match uploader.stop() {
-                Some(transient) => transient.scrap().await,
-                None => Ok(()),
-            },
+        match self.uploader.take().and_then(ExtentUploader::stop) {
+            Some(transient) => transient.scrap().await,
             None => Ok(()),
         }
     }

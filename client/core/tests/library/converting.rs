@@ -2,7 +2,9 @@
 
 use std::cell::RefCell;
 
-use eggs_client::{Client, ClientError, ConversionWalk, OutdatedExtent, OutdatedFile, ReadCache};
+use eggs_client::{
+    Client, ClientError, ConversionWalk, FileInDirectory, OutdatedExtent, OutdatedFile, ReadCache,
+};
 use eggs_proto::conversion::ConversionScope;
 use eggs_proto::shard::Replace;
 use eggs_proto::{
@@ -74,7 +76,10 @@ async fn open_readers_and_their_cache_go_on_after_a_conversion() {
         readers[1].read_at(MIB as u64, 50_000).await.unwrap();
         set_scheme(&server, data, parity).await;
         for (file, extent) in outdated(&server).await {
-            server.convert_extent((ROOT, file), &extent).await.unwrap();
+            server
+                .convert_extent(FileInDirectory { dir: ROOT, file }, &extent)
+                .await
+                .unwrap();
         }
         assert_eq!(cluster.erase_garbage(file.shard()), old_blocks);
         for reader in readers {
@@ -110,15 +115,22 @@ async fn conversion_decodes_around_damage_and_refuses_other_bytes() {
         .world
         .blocks
         .file(blocks[0].service, blocks[0].block);
-    let refused = within(20, server.convert_extent((ROOT, file), &other)).await;
+    let refused = within(
+        20,
+        server.convert_extent(FileInDirectory { dir: ROOT, file }, &other),
+    )
+    .await;
     assert!(
         matches!(refused, Err(ClientError::Damaged { .. })),
         "{refused:?}"
     );
     std::fs::remove_file(first).unwrap();
-    within(20, server.convert_extent((ROOT, file), &extent))
-        .await
-        .unwrap();
+    within(
+        20,
+        server.convert_extent(FileInDirectory { dir: ROOT, file }, &extent),
+    )
+    .await
+    .unwrap();
     cluster.erase_garbage(file.shard());
     assert!(get(&server, file).await == bytes);
 }
@@ -131,7 +143,9 @@ async fn conversion_gives_way_to_healing_and_never_stores_fewer_blocks() {
     let file = put(&server, ROOT, "f", &noise(300_000, 3)).await.inode;
     set_scheme(&server, 4, 2).await;
     let (_, extent) = outdated(&server).await.remove(0);
-    let refused = server.convert_extent((ROOT, file), &extent).await;
+    let refused = server
+        .convert_extent(FileInDirectory { dir: ROOT, file }, &extent)
+        .await;
     let is_short = matches!(refused, Err(ClientError::Refused(Refusal::NoSpace { .. })));
     assert!(is_short, "{refused:?}");
     set_scheme(&server, 3, 2).await;
@@ -140,7 +154,9 @@ async fn conversion_gives_way_to_healing_and_never_stores_fewer_blocks() {
         .heal_extent(file, &extent.extent, &[1])
         .await
         .unwrap();
-    let refused = server.convert_extent((ROOT, file), &extent).await;
+    let refused = server
+        .convert_extent(FileInDirectory { dir: ROOT, file }, &extent)
+        .await;
     let is_late = matches!(refused, Err(ClientError::Refused(Refusal::Changed)));
     assert!(is_late, "{refused:?}");
     assert_eq!(stored(&server, file).await.0, ["1+2 FLASH"]);

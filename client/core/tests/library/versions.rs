@@ -48,7 +48,7 @@ async fn set_aside(client: &Client, file: &str, replaces: Option<InodeId>, bytes
         at_deadline: DraftFate::SetAside,
     };
     let (draft, _) = writer
-        .save_draft(None, (NEW, eggs_proto::FileTime(0)), terms)
+        .save_draft(None, NEW, eggs_proto::FileTime(0), terms)
         .await
         .unwrap();
     client.end_draft(draft, DraftFate::SetAside).await.unwrap();

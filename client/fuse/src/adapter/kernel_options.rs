@@ -2,8 +2,8 @@
 
 use fuser::{InitFlags, KernelConfig};
 
-/// Largest write request, in bytes; the kernel's own limit.
-pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
+use crate::ops::WRITE_BYTES_MAX;
+
 /// Requests that the kernel sends without waiting: readahead and RELEASE. If RELEASE had to queue
 /// for a place, a later request could overtake it.
 const BACKGROUND_MAX: u16 = 4096;

@@ -1,5 +1,7 @@
 //! Requests for locks.
 
+use std::ops::RangeInclusive;
+
 use eggs_open_file::{HeldLock, LockRequest};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 use fuser::{FileHandle, LockOwner, ReplyEmpty, ReplyLock, Request};
@@ -7,14 +9,17 @@ use fuser::{FileHandle, LockOwner, ReplyEmpty, ReplyLock, Request};
 use super::FuseAdapter;
 use crate::answers::answer_empty;
 use crate::errno::Errno;
-use crate::mount_request::{MountOperation, MountRequest};
+use crate::mount_metrics::MountOperation;
+use crate::mount_request::MountRequest;
 use crate::ops::lock_request;
 
 /// A lock as the kernel describes it, without its kind.
 pub(super) const fn lock_of(
     space: LockSpace,
-    (handle, owner, process): (FileHandle, LockOwner, u32),
-    (first, last): (u64, u64),
+    handle: FileHandle,
+    owner: LockOwner,
+    process: u32,
+    bytes: RangeInclusive<u64>,
 ) -> HeldLock {
     HeldLock {
         owner: owner.0,
@@ -22,8 +27,8 @@ pub(super) const fn lock_of(
         process,
         range: LockRange {
             space,
-            first,
-            last,
+            first: *bytes.start(),
+            last: *bytes.end(),
             kind: LockKind::Exclusive,
         },
     }
@@ -35,7 +40,8 @@ impl FuseAdapter {
         &self,
         req: &Request,
         lock: HeldLock,
-        (kind, waits): (i32, bool),
+        kind: i32,
+        waits: bool,
         reply: ReplyEmpty,
     ) {
         let request = MountRequest::of_file(MountOperation::Lock, req, FileHandle(lock.handle));
@@ -55,7 +61,7 @@ impl FuseAdapter {
         let Ok(LockRequest::Take(wanted)) = lock_request(lock, kind) else {
             return reply.error(Errno::INVAL.into());
         };
-        self.query((request, req), &[], |fs| async move {
+        self.query(request, req, &[], |fs| async move {
             match fs.test_lock(&wanted).await {
                 Ok(None) => reply.locked(0, 0, libc::F_UNLCK, 0),
                 Ok(Some(HeldLock { range, process, .. })) => {

@@ -26,21 +26,21 @@ use crate::answers::{
     STATFS_BYTES, answer_attributes, answer_created, answer_empty, answer_lookup, answer_made,
     answer_xattr, entry_name, open_flags,
 };
-use crate::attr::{inode, new_time};
-use crate::cluster::{RenameRequest, told};
+use crate::attr::{file_type, inode, new_time};
+use crate::cluster::RenameRequest;
+use crate::directory::DirectoryItem;
 use crate::errno::Errno;
 use crate::file_system::{Caller, FileSystem};
 use crate::interrupts::RequestInterrupts;
-use crate::mount_request::{MountOperation, MountRequest};
+use crate::mount_metrics::MountOperation;
+use crate::mount_request::MountRequest;
 use crate::ops::{CopyRequest, SetattrRequest, WriteRequest};
 use crate::xattrs::{self, XattrNamespace};
 
 mod kernel_options;
-mod listing;
 mod locks;
 mod tasks;
 
-pub(crate) use kernel_options::WRITE_BYTES_MAX;
 use locks::lock_of;
 
 /// Writes up to this size go into memory in the thread that reads requests, in bytes.
@@ -53,7 +53,7 @@ macro_rules! take {
     ($value:expr, $reply:expr) => {
         match $value {
             Ok(value) => value,
-            Err(errno) => return $reply.error(errno.into()),
+            Err(error) => return $reply.error(Errno::from(error).into()),
         }
     };
 }
@@ -95,11 +95,18 @@ impl Filesystem for FuseAdapter {
     fn lookup(&self, req: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         let request = MountRequest::new(MountOperation::Lookup, req);
         if name == "." || name == ".." {
-            return self.lookup_of_handle((request, req), parent, name == "..", reply);
+            // The kernel asks for these to resolve a file handle, as NFS servers keep them.
+            let (inode, wants_parent) = (take!(inode(parent), reply), name == "..");
+            return self.query(request, req, &[inode], |fs| async move {
+                match wants_parent {
+                    true => answer_made(reply, fs.lookup_parent(inode).await),
+                    false => answer_made(reply, fs.lookup_node(parent).await),
+                }
+            });
         }
         let place = take!(entry_name(parent, name), reply);
         let caller = Caller::of(req);
-        self.query((request, req), &[], |fs| async move {
+        self.query(request, req, &[], |fs| async move {
             answer_lookup(&fs, reply, &place, fs.lookup(caller, place.clone()).await);
         });
     }
@@ -115,7 +122,7 @@ impl Filesystem for FuseAdapter {
         let caller = Caller::of(req);
         // Each path leads through directories, so those do not wait for the closes in them.
         let file = Some(inode).filter(|inode| !inode.is_directory());
-        self.query((request, req), file.as_slice(), |fs| async move {
+        self.query(request, req, file.as_slice(), |fs| async move {
             answer_attributes(&fs, reply, fs.getattr_by(caller, ino).await);
         });
     }
@@ -164,11 +171,9 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Readlink, req);
         let inode = take!(inode(ino), reply);
         self.caller(req);
-        self.query((request, req), &[inode], |fs| async move {
-            match fs.cluster.client.read_link(inode).await.map_err(told) {
-                Ok(target) => reply.data(&target),
-                Err(errno) => reply.error(errno.into()),
-            }
+        self.query(request, req, &[inode], |fs| async move {
+            let target = take!(fs.cluster.client.read_link(inode).await, reply);
+            reply.data(&target);
         });
     }
 
@@ -312,10 +317,8 @@ impl Filesystem for FuseAdapter {
         let inode = take!(inode(ino), reply);
         let caller = self.caller(req);
         self.at_once(request, &[inode], |fs| async move {
-            match fs.open(caller, ino, flags.0).await {
-                Ok(opened) => reply.opened(FileHandle(opened.handle), open_flags(opened.kind)),
-                Err(errno) => reply.error(errno.into()),
-            }
+            let opened = take!(fs.open(caller, ino, flags.0).await, reply);
+            reply.opened(FileHandle(opened.handle), open_flags(opened.kind));
         });
     }
 
@@ -374,10 +377,8 @@ impl Filesystem for FuseAdapter {
         // Not in the thread that reads requests: it decodes and copies.
         self.later(request, &[], |fs| {
             interrupts.until_killed(req, async move {
-                match fs.read(fh.0, offset, size).await {
-                    Ok(data) => reply.data(&data),
-                    Err(errno) => reply.error(errno.into()),
-                }
+                let data = take!(fs.read(fh.0, offset, size).await, reply);
+                reply.data(&data);
             })
         });
     }
@@ -409,10 +410,8 @@ impl Filesystem for FuseAdapter {
             data: Bytes::copy_from_slice(data),
         };
         let work = |fs: Arc<FileSystem>| async move {
-            match fs.write(caller, write).await {
-                Ok(written) => reply.written(written),
-                Err(errno) => reply.error(errno.into()),
-            }
+            let written = take!(fs.write(caller, write).await, reply);
+            reply.written(written);
         };
         if data.len() <= AT_ONCE_BYTES_MAX {
             self.at_once(request, &[], work)
@@ -466,8 +465,8 @@ impl Filesystem for FuseAdapter {
         sleep: bool,
         reply: ReplyEmpty,
     ) {
-        let lock = lock_of(LockSpace::Flock, (fh, owner, pid), (0, u64::MAX));
-        self.set_lock(req, lock, (typ, sleep), reply);
+        let lock = lock_of(LockSpace::Flock, fh, owner, pid, 0..=u64::MAX);
+        self.set_lock(req, lock, typ, sleep, reply);
     }
 
     fn getlk(
@@ -482,7 +481,7 @@ impl Filesystem for FuseAdapter {
         pid: u32,
         reply: ReplyLock,
     ) {
-        let lock = lock_of(LockSpace::Record, (fh, owner, pid), (start, end));
+        let lock = lock_of(LockSpace::Record, fh, owner, pid, start..=end);
         self.test_lock(req, lock, typ, reply);
     }
 
@@ -499,8 +498,8 @@ impl Filesystem for FuseAdapter {
         sleep: bool,
         reply: ReplyEmpty,
     ) {
-        let lock = lock_of(LockSpace::Record, (fh, owner, pid), (start, end));
-        self.set_lock(req, lock, (typ, sleep), reply);
+        let lock = lock_of(LockSpace::Record, fh, owner, pid, start..=end);
+        self.set_lock(req, lock, typ, sleep, reply);
     }
 
     fn fsync(
@@ -524,19 +523,27 @@ impl Filesystem for FuseAdapter {
         reply.opened(FileHandle(handle), FopenFlags::empty());
     }
 
+    /// The mount does not use READDIRPLUS. `fuser` 0.21 sends attributes with each entry, and those
+    /// of each subdirectory would cost a request to another shard.
     fn readdir(
         &self,
         req: &Request,
         ino: INodeNo,
         fh: FileHandle,
         offset: u64,
-        reply: ReplyDirectory,
+        mut reply: ReplyDirectory,
     ) {
         let request = MountRequest::new(MountOperation::Readdir, req);
         let inode = take!(inode(ino), reply);
         let directory = take!(self.fs.handles.directory(fh.0), reply);
-        self.query((request, req), &[inode], |fs| async move {
-            listing::names(&fs, &directory, offset, reply).await;
+        self.query(request, req, &[inode], |fs| async move {
+            let fits = |item: DirectoryItem<'_>| {
+                let (number, name) = (fs.shown_number(item.inode), OsStr::from_bytes(item.name));
+                let kind = file_type(item.inode.kind(), item.mode);
+                !reply.add(number, item.offset, kind, name)
+            };
+            take!(fs.read_directory(&directory, offset, fits).await, reply);
+            reply.ok();
         });
     }
 
@@ -570,25 +577,21 @@ impl Filesystem for FuseAdapter {
 
     fn statfs(&self, req: &Request, ino: INodeNo, reply: ReplyStatfs) {
         let request = MountRequest::new(MountOperation::Statfs, req);
-        self.query((request, req), &[], |fs| async move {
-            match fs.space(ino).await {
-                Ok(space) => {
-                    let unit = u64::from(STATFS_BYTES);
-                    let free = space.free_bytes / unit;
-                    let free_files = space.free_files.unwrap_or(u64::from(u32::MAX));
-                    reply.statfs(
-                        space.total_bytes / unit,
-                        free,
-                        free,
-                        space.files.saturating_add(free_files),
-                        free_files,
-                        STATFS_BYTES,
-                        eggs_proto::NAME_BYTES_MAX as u32,
-                        STATFS_BYTES,
-                    );
-                }
-                Err(errno) => reply.error(errno.into()),
-            }
+        self.query(request, req, &[], |fs| async move {
+            let space = take!(fs.space(ino).await, reply);
+            let unit = u64::from(STATFS_BYTES);
+            let free = space.free_bytes / unit;
+            let free_files = space.free_files.unwrap_or(u64::from(u32::MAX));
+            reply.statfs(
+                space.total_bytes / unit,
+                free,
+                free,
+                space.files.saturating_add(free_files),
+                free_files,
+                STATFS_BYTES,
+                eggs_proto::NAME_BYTES_MAX as u32,
+                STATFS_BYTES,
+            );
         });
     }
 
@@ -627,7 +630,7 @@ impl Filesystem for FuseAdapter {
         let name = take!(XattrNamespace::readable(name.as_bytes()), reply);
         let inode = take!(inode(ino), reply);
         self.caller(req);
-        self.query((request, req), &[inode], |fs| async move {
+        self.query(request, req, &[inode], |fs| async move {
             answer_xattr(reply, size, fs.get_xattr(ino, &name).await);
         });
     }
@@ -636,7 +639,7 @@ impl Filesystem for FuseAdapter {
         let request = MountRequest::new(MountOperation::Listxattr, req);
         let inode = take!(inode(ino), reply);
         let caller = self.caller(req);
-        self.query((request, req), &[inode], |fs| async move {
+        self.query(request, req, &[inode], |fs| async move {
             answer_xattr(reply, size, fs.list_xattrs(caller, ino).await);
         });
     }
@@ -695,10 +698,8 @@ impl Filesystem for FuseAdapter {
             len: len.min(COPY_BYTES_MAX.into()),
         };
         self.later(request, &[], |fs| async move {
-            match fs.copy_range(copy).await {
-                Ok(copied) => reply.written(copied as u32), // as limited above
-                Err(errno) => reply.error(errno.into()),
-            }
+            let copied = take!(fs.copy_range(copy).await, reply);
+            reply.written(copied as u32); // as limited above
         });
     }
 
@@ -721,11 +722,9 @@ impl Filesystem for FuseAdapter {
             return reply.error(Errno::NXIO.into());
         };
         self.later(request, &[], |fs| async move {
-            match fs.seek(fh.0, offset, sought).await {
-                // A file has at most `FILE_BYTES_MAX` bytes.
-                Ok(found) => reply.offset(found as i64),
-                Err(errno) => reply.error(errno.into()),
-            }
+            let found = take!(fs.seek(fh.0, offset, sought).await, reply);
+            // A file has at most `FILE_BYTES_MAX` bytes.
+            reply.offset(found as i64);
         });
     }
 

@@ -3,31 +3,27 @@
 use std::sync::Arc;
 
 use eggs_proto::InodeId;
-use fuser::{INodeNo, ReplyEntry, Request};
+use fuser::Request;
 use futures::FutureExt as _;
 
 use super::FuseAdapter;
-use crate::answers::answer_made;
-use crate::attr::inode;
 use crate::file_system::{Caller, FileSystem};
 use crate::mount_request::MountRequest;
 use crate::publish_barrier::BarrierWait;
 
-/// A request, and how the kernel sent it.
-pub(super) type KernelRequest<'a> = (MountRequest, &'a Request);
+/// The work on one request, which ends by sending its reply.
+pub(super) trait Answering: Future<Output = ()> + Send + 'static {}
+impl<F: Future<Output = ()> + Send + 'static> Answering for F {}
 
 impl FuseAdapter {
     /// What an earlier RELEASE has still to publish in `touched` comes first. So do the queued
     /// changes of a borrowed directory.
-    fn in_order<F>(
+    fn in_order<F: Answering>(
         &self,
         request: MountRequest,
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) -> impl Future<Output = ()> + Send + 'static
-    where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    ) -> impl Answering + 'static {
         let waits: BarrierWait = self.fs.gates.before(touched);
         let dir = touched.iter().copied().find(|inode| inode.is_directory());
         let lent = dir.map(|dir| (self.fs.clone(), dir));
@@ -43,66 +39,38 @@ impl FuseAdapter {
     }
 
     /// Answers later.
-    pub(super) fn later<F>(
+    pub(super) fn later<F: Answering>(
         &self,
         request: MountRequest,
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    ) {
         let task = self.in_order(request, touched, work);
         self.tasks.spawn_on(task, &self.runtime);
     }
 
     /// Answers at once what needs no other process, in the thread that reads requests: waking
     /// another thread costs more. What has to wait goes on later.
-    pub(super) fn at_once<F>(
+    pub(super) fn at_once<F: Answering>(
         &self,
         request: MountRequest,
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    ) {
         self.begin(self.in_order(request, touched, work));
     }
 
     /// The same for a request that only reads. It ends when the process that waits for it is
     /// killed.
-    pub(super) fn query<F>(
+    pub(super) fn query<F: Answering>(
         &self,
-        (request, sent): KernelRequest<'_>,
+        request: MountRequest,
+        sent: &Request,
         touched: &[InodeId],
         work: impl FnOnce(Arc<FileSystem>) -> F,
-    ) where
-        F: Future<Output = ()> + Send + 'static,
-    {
+    ) {
         let task = self.in_order(request, touched, work);
         self.begin(self.interrupts.until_killed(sent, task));
-    }
-
-    /// Answers a lookup of `.` or `..`, which the kernel makes for a file handle, as NFS servers
-    /// keep them.
-    pub(super) fn lookup_of_handle(
-        &self,
-        request: KernelRequest<'_>,
-        node: INodeNo,
-        parent: bool,
-        reply: ReplyEntry,
-    ) {
-        let inode = match inode(node) {
-            Ok(inode) => inode,
-            Err(errno) => return reply.error(errno.into()),
-        };
-        self.query(request, &[inode], |fs| async move {
-            let found = if parent {
-                fs.lookup_parent(inode).await
-            } else {
-                fs.lookup_node(node).await
-            };
-            answer_made(reply, found);
-        });
     }
 
     /// The calling process. Any request but a lookup or a question for attributes ends what is
@@ -112,7 +80,7 @@ impl FuseAdapter {
         Caller::of(request)
     }
 
-    fn begin(&self, task: impl Future<Output = ()> + Send + 'static) {
+    fn begin(&self, task: impl Answering) {
         let mut task = Box::pin(task);
         let _runtime = self.runtime.enter();
         if (&mut task).now_or_never().is_none() {

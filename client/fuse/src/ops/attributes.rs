@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use eggs_proto::{AttributeChange, InodeId, InodeKind};
+use eggs_proto::{AttributeChange, InodeId, InodeKind, NewAttributes};
 use fuser::INodeNo;
 
-use super::lookup::SeenAttributes;
-use crate::attr::{changed, inode};
+use crate::attr::{SeenAttributes, changed, inode};
 use crate::cluster::FreeSpace;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
@@ -23,6 +22,23 @@ pub(crate) struct SetattrRequest {
 }
 
 impl FileSystem {
+    /// The attributes of an inode that the caller creates in a directory.
+    pub(super) async fn owned(
+        &self,
+        who: Caller,
+        dir: InodeId,
+        mode: u32,
+    ) -> FsResult<NewAttributes> {
+        let group = self.groups.find_group(&self.cluster, dir).await?;
+        Ok(NewAttributes {
+            mode: mode & eggs_proto::MODE_MASK,
+            uid: who.uid,
+            gid: group.unwrap_or(who.gid),
+            mtime: None,
+            atime: None,
+        })
+    }
+
     /// Changes attributes, of a file also its size.
     pub(crate) async fn setattr(
         self: &Arc<Self>,
@@ -62,7 +78,7 @@ impl FileSystem {
     ) -> FsResult<()> {
         let node = &self.handles.file(handle)?.node.clone();
         let file = node.lock().await?;
-        self.resize(who, (node, file), Some(handle), size)
+        self.resize(who, node, file, Some(handle), size)
             .await
             .map(drop)
     }
@@ -76,7 +92,7 @@ impl FileSystem {
         let truncated = async {
             let node = &self.handles.file(handle)?.node.clone();
             let file = node.lock().await?;
-            let mut file = self.resize(who, (node, file), Some(handle), size).await?;
+            let mut file = self.resize(who, node, file, Some(handle), size).await?;
             if file.core.has_one_writer() {
                 file.core.show();
             } else {

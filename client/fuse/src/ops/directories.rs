@@ -5,9 +5,8 @@ use std::sync::Arc;
 use eggs_proto::InodeId;
 use eggs_proto::cdc::EntryName;
 
-use super::SeenAttributes;
-use crate::attr::node;
-use crate::directory::OpenDirectory;
+use crate::attr::{SeenAttributes, node};
+use crate::directory::{DirectoryItem, OpenDirectory};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::Handle;
@@ -21,7 +20,15 @@ impl FileSystem {
         mode: u32,
     ) -> FsResult<SeenAttributes> {
         self.must_be_free(&place)?;
-        let new = self.owned_directory(who, place.dir, mode).await?;
+        let mut new = self.owned(who, place.dir, mode).await?;
+        if self
+            .groups
+            .find_group(&self.cluster, place.dir)
+            .await?
+            .is_some()
+        {
+            new.mode |= libc::S_ISGID;
+        }
         let attributes = self.cluster.make_directory(&place, new).await?;
         self.groups.note(&attributes);
         Ok(self.made(place, attributes))
@@ -57,6 +64,21 @@ impl FileSystem {
             }
             None => Ok(()),
         }
+    }
+
+    /// Passes the entries after `offset` to `fits`, until it returns false.
+    pub(crate) async fn read_directory(
+        &self,
+        open: &OpenDirectory,
+        offset: u64,
+        fits: impl FnMut(DirectoryItem<'_>) -> bool,
+    ) -> FsResult<()> {
+        let new_files = || async {
+            let new_files = self.files.in_directory(open.dir);
+            self.loans.drain(open.dir).await;
+            new_files
+        };
+        open.read(&self.cluster, new_files, offset, fits).await
     }
 
     /// Opens a directory.

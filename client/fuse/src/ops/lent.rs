@@ -11,19 +11,12 @@ use eggs_proto::shard::{FinishedFile, Replace};
 use eggs_proto::{ContentStamp, InodeId, Xattr};
 
 use crate::attr::node;
-use crate::cluster::{RenameRequest, told};
+use crate::cluster::RenameRequest;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
-use crate::loans::{HeldLoan, LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LoanUse};
+use crate::loans::{LENT_FILE_BYTES_MAX, LENT_OPEN_MAX, LoanUse};
 use crate::node::{FileNode, FileState};
 use crate::store::new_attributes;
-
-/// What ties a new file to the loan of its directory.
-pub(crate) struct LentFile {
-    pub(crate) loan: Arc<HeldLoan>,
-    /// Whether only the loan keeps other hosts from its name, which it has created with `O_EXCL`.
-    pub(crate) owes_reservation: bool,
-}
 
 impl FileSystem {
     /// Borrows the directory of a name that is free.
@@ -99,7 +92,7 @@ impl FileSystem {
             self.loans.drain(file.place.dir).await;
             if let Some(transient) = file.content.transient() {
                 let reserved = transient.reserve_name(&file.place.name).await;
-                file.is_exclusive = reserved.map_err(told).is_ok();
+                file.is_exclusive = reserved.map_err(Errno::from).is_ok();
             }
             if !file.is_exclusive {
                 file.core.missed_reservation();
@@ -163,13 +156,10 @@ impl FileState {
 async fn finish(file: &mut FileState, writer: &mut FileWriter) -> FsResult<FinishedFile> {
     file.content.upload(&file.core, None, writer).await?;
     for (name, value) in file.xattrs.clone() {
-        writer
-            .set_xattr(Xattr { name, value })
-            .await
-            .map_err(told)?;
+        writer.set_xattr(Xattr { name, value }).await?;
     }
     Ok(FinishedFile {
-        content: writer.new_content().await.map_err(told)?,
+        content: writer.new_content().await?,
         attributes: new_attributes(&file.attributes),
         ctime: file.attributes.ctime,
     })

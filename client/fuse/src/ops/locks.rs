@@ -3,22 +3,20 @@
 //! **Invariant:** the shard has granted what the table of a file holds. The mount shows its changes
 //! before it gives up an exclusive lock, and fetches the current content after it has got a lock.
 
-use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_client::ClientError;
-use eggs_open_file::{FileLocks, HeldLock, LockRequest};
+use eggs_open_file::{HeldLock, LockRequest};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace, SetLocks};
 use eggs_proto::{InodeId, LOCK_RENEW_MS, Refusal};
-use parking_lot::Mutex;
-use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::errno::{Errno, FsResult};
 use crate::file_system::FileSystem;
 use crate::interrupts::InterruptWatch;
+use crate::locks::LockedRanges;
 use crate::node::FileNode;
 
 /// The first pause between two attempts to get a lock that another host has. Pauses double.
@@ -27,59 +25,6 @@ const PAUSE_MAX: Duration = Duration::from_millis(64);
 /// `close` returns before the mount ends the `flock` of the file. So a process that does not want
 /// to wait still gives the holder's mount this much time.
 const CLOSE_DELAY: Duration = Duration::from_millis(50);
-
-/// The locks of this mount.
-pub(crate) struct MountLocks {
-    /// The number by which the shards know them.
-    client: u64,
-    files: Mutex<HashMap<InodeId, Arc<tokio::sync::Mutex<LockedRanges>>>>,
-    freed: Notify,
-}
-
-#[derive(Default)]
-struct LockedRanges {
-    table: FileLocks,
-    /// Runs while the shard has locks of the file.
-    renewal: Option<AbortOnDropHandle<()>>,
-    /// Whether they have expired, so that another host may have had them.
-    is_lost: bool,
-}
-
-/// The turn at the locks of one file. Without a lock and a further user, the entry goes with it.
-struct LocksTurn<'a> {
-    locks: &'a MountLocks,
-    file: InodeId,
-    ranges: OwnedMutexGuard<LockedRanges>,
-}
-
-impl Drop for LocksTurn<'_> {
-    fn drop(&mut self) {
-        let mut files = self.locks.files.lock();
-        let users = Arc::strong_count(OwnedMutexGuard::mutex(&self.ranges));
-        if self.ranges.table.is_empty() && users == 2 {
-            files.remove(&self.file);
-        }
-    }
-}
-
-impl MountLocks {
-    pub(crate) fn new(client: u64) -> Self {
-        Self {
-            client,
-            files: Mutex::default(),
-            freed: Notify::new(),
-        }
-    }
-
-    async fn of(&self, file: InodeId) -> LocksTurn<'_> {
-        let ranges = self.files.lock().entry(file).or_default().clone();
-        LocksTurn {
-            locks: self,
-            file,
-            ranges: ranges.lock_owned().await,
-        }
-    }
-}
 
 /// Reads the `l_type` of a request for a lock.
 pub(crate) fn lock_request(mut lock: HeldLock, kind: i32) -> FsResult<LockRequest> {

@@ -6,40 +6,10 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::{Attributes, InodeId, InodeKind};
 use fuser::INodeNo;
 
-use crate::attr::{inode, node};
+use crate::attr::{SeenAttributes, inode, node};
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::{FileNode, FileState};
-
-/// Attributes, and the node that they belong to.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SeenAttributes {
-    /// The inode is the number that programs see.
-    pub(crate) attributes: Attributes,
-    pub(crate) node: INodeNo,
-    /// Whether the kernel must ask again each time: the file is open, or has a further node.
-    pub(crate) is_volatile: bool,
-}
-
-impl SeenAttributes {
-    /// Of an inode that is not open.
-    pub(crate) fn closed(attributes: Attributes) -> Self {
-        Self {
-            attributes,
-            node: node(attributes.inode),
-            is_volatile: false,
-        }
-    }
-
-    /// Of an open file.
-    pub(crate) const fn open(node: INodeNo, attributes: Attributes) -> Self {
-        Self {
-            attributes,
-            node,
-            is_volatile: true,
-        }
-    }
-}
 
 impl FileSystem {
     /// The inode of a name. A new file of this mount comes before what other clients see.

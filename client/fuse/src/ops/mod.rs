@@ -12,8 +12,6 @@ mod write;
 mod xattrs;
 
 pub(crate) use attributes::SetattrRequest;
-pub(crate) use lent::LentFile;
-pub(crate) use locks::{MountLocks, lock_request};
-pub(crate) use lookup::SeenAttributes;
+pub(crate) use locks::lock_request;
 pub(crate) use open::{OpenedAs, OpenedFile};
-pub(crate) use write::{CopyRequest, WriteRequest};
+pub(crate) use write::{CopyRequest, WRITE_BYTES_MAX, WriteRequest};

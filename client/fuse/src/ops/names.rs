@@ -11,9 +11,9 @@ use eggs_proto::shard::Replace;
 use eggs_proto::{InodeId, SPECIAL_MASK};
 use fuser::INodeNo;
 
-use super::SeenAttributes;
 use super::open::stand_in;
-use crate::cluster::{RenameRequest, told};
+use crate::attr::SeenAttributes;
+use crate::cluster::RenameRequest;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::{FileNode, LockedFile};
@@ -59,7 +59,7 @@ impl FileSystem {
         if let Some(node) = self.files.get(id) {
             let file = node.lock().await?;
             if file.core.is_nameless() {
-                return self.link_nameless((&node, file), target).await;
+                return self.link_nameless(&node, file, target).await;
             }
             self.show(&node, file).await?;
         }
@@ -76,13 +76,14 @@ impl FileSystem {
     /// Names a file of `O_TMPFILE`. After `EEXIST` the program may try another name.
     async fn link_nameless(
         self: &Arc<Self>,
-        (node, mut file): (&Arc<FileNode>, LockedFile),
+        node: &Arc<FileNode>,
+        mut file: LockedFile,
         target: EntryName,
     ) -> FsResult<SeenAttributes> {
         // A draft would take the name from a file that another host has created with `O_EXCL`.
         let dir = self.cluster.inside(target.dir);
         let mut claim = self.cluster.client.create_content(dir, dir);
-        claim.reserve_name(&target.name).await.map_err(told)?;
+        claim.reserve_name(&target.name).await?;
         (file.place, file.attributes.links) = (target.clone(), 1);
         file.core.linked();
         let seen = SeenAttributes::open(node.id, self.settle(node, file).await?.attributes);
@@ -195,9 +196,9 @@ impl FileSystem {
         let guard = stand_in(file.place.dir, file.attributes.inode)?;
         let is_exclusive = std::mem::take(&mut file.is_exclusive);
         if let Some(unused) = file.content.inode.take() {
-            unused.scrap().await.map_err(told)?; // frees what it has reserved
+            unused.scrap().await?; // frees what it has reserved
         } else if let Some(stream) = file.content.transient().filter(|_| is_exclusive) {
-            stream.reserve_name(&guard.name).await.map_err(told)?; // it reserves only one name
+            stream.reserve_name(&guard.name).await?; // it reserves only one name
         }
         file.was_deferred = false;
         file.core.unlinked();

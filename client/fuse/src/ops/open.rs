@@ -12,13 +12,13 @@ use eggs_proto::{AttributeChange, InodeId, Name};
 use fuser::INodeNo;
 use futures::future::OptionFuture;
 
-use super::{LentFile, SeenAttributes};
-use crate::attr::{inode, node};
-use crate::cluster::{made, told};
+use crate::attr::{SeenAttributes, inode, node};
+use crate::cluster::made;
 use crate::content::FileContent;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::{FileHandle, Handle};
+use crate::loans::LentFile;
 use crate::node::{FileNode, FileState, LockedFile, loaded};
 use crate::reading::HandleReader;
 
@@ -73,7 +73,7 @@ impl FileSystem {
             None => self.open_to_read(&node).await,
             Some(mode) => {
                 let truncates = flags & libc::O_TRUNC != 0;
-                let opened = self.open_to_write(who, (&node, handle), mode, truncates);
+                let opened = self.open_to_write(who, &node, handle, mode, truncates);
                 opened.await.map(|()| OpenedAs::Direct)
             }
         };
@@ -114,7 +114,7 @@ impl FileSystem {
         let is_first = slot.is_none();
         if is_first {
             let (file, client) = (inode(node.id)?, &self.cluster.client);
-            let opened = client.open(file).await.map_err(told);
+            let opened = client.open(file).await.map_err(Errno::from);
             let base = opened.map_err(|errno| self.stale_if_gone(node.id, errno))?;
             let (place, known) = self.names.lock().last_seen(node.id);
             self.refuse_moved(node.id)?;
@@ -154,7 +154,8 @@ impl FileSystem {
     async fn open_to_write(
         self: &Arc<Self>,
         who: Caller,
-        (node, handle): (&Arc<FileNode>, u64),
+        node: &Arc<FileNode>,
+        handle: u64,
         mode: WriteMode,
         truncates: bool,
     ) -> FsResult<()> {
@@ -186,7 +187,7 @@ impl FileSystem {
         };
         file.core.opened(handle, access);
         if truncates {
-            file = self.resize(who, (node, file), None, 0).await?;
+            file = self.resize(who, node, file, None, 0).await?;
         }
         drop(self.settle(node, file).await?);
         Ok(())
@@ -227,7 +228,7 @@ impl FileSystem {
             } else {
                 NewFile::Overwriting
             };
-            return self.create_to_write(who, place, (mode, flags), how).await;
+            return self.create_to_write(who, place, mode, flags, how).await;
         }
         // No descriptor of such a file can fill it. So it appears at once: a lock file, mostly.
         let seen = match self.make_file(who, place.clone(), mode).await {
@@ -248,7 +249,7 @@ impl FileSystem {
         flags: i32,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
         let (place, flags) = (stand_in(dir, dir)?, flags & !libc::O_EXCL);
-        self.create_to_write(who, place, (mode, flags), NewFile::Nameless)
+        self.create_to_write(who, place, mode, flags, NewFile::Nameless)
             .await
     }
 
@@ -256,7 +257,8 @@ impl FileSystem {
         self: &Arc<Self>,
         who: Caller,
         place: EntryName,
-        (mode, flags): (u32, i32),
+        mode: u32,
+        flags: i32,
         how: NewFile,
     ) -> FsResult<(SeenAttributes, OpenedFile)> {
         // Few programs look at the result of `close`, so a full directory already refuses this.
@@ -276,14 +278,14 @@ impl FileSystem {
             && self.may_borrow(place.dir).await?;
         let borrowing = OptionFuture::from(may_defer.then(|| self.borrow_name(&place)));
         let (reserved, lent) = tokio::join!(writer.reserve(), borrowing);
-        let (attributes, lent) = (made(reserved.map_err(told)?, 0, new), lent.flatten());
+        let (attributes, lent) = (made(reserved?, 0, new), lent.flatten());
         let is_exclusive = flags & libc::O_EXCL != 0;
         let owes_reservation =
             is_exclusive && lent.as_ref().is_some_and(|it| !it.loan.has_reservations());
         let is_exclusive = is_exclusive && !owes_reservation;
         if is_exclusive {
             self.loans.drain(place.dir).await;
-            writer.reserve_name(&place.name).await.map_err(told)?;
+            writer.reserve_name(&place.name).await?;
         }
         let (node, handle) = self.add_handle(node(attributes.inode), flags)?;
         let mut content = FileContent::new(self.settings.spool_dir.clone());
@@ -340,7 +342,7 @@ impl FileSystem {
             .client
             .create(self.cluster.inside(place.dir), new, "");
         let linked = writer.link(&place.name, Replace::Never, AttributeChange::default());
-        let attributes = made(linked.await.map_err(told)?.inode, 0, new);
+        let attributes = made(linked.await?.inode, 0, new);
         Ok(self.made(place, attributes))
     }
 }

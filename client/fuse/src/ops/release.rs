@@ -5,7 +5,7 @@ use std::sync::Arc;
 use eggs_open_file::{DescriptorClose, LockRequest, TableOwner};
 use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 
-use crate::answers::shown_number;
+use crate::attr::SeenAttributes;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::handles::Handle;
@@ -41,7 +41,7 @@ impl FileSystem {
     ) -> FsResult<()> {
         let mut file = node.lock().await?;
         let is_seen = who.pid != 0 && file.core.is_replacement() && !file.core.is_nameless();
-        let numbers = [node.id.0, shown_number(self, file.attributes.inode).0];
+        let numbers = [node.id.0, self.shown_number(file.attributes.inode).0];
         let close = DescriptorClose {
             owner,
             began: !is_seen || file.began_by == 0 || process::is_same(who.pid, file.began_by),
@@ -98,14 +98,14 @@ impl FileSystem {
                         // An open that is under way must not take the old number for the file.
                         let has_moved = crate::attr::inode(node.id) != Ok(file.attributes.inode);
                         if has_moved || file.core.is_nameless() {
-                            let gone = super::SeenAttributes::open(node.id, file.attributes);
+                            let gone = SeenAttributes::open(node.id, file.attributes);
                             self.names.lock().note_attributes(&gone);
                         }
                         file.closing = None;
                     }
                     Err(errno) => {
                         unreported.inspect(|dir| self.note_loss(*dir, 1, errno));
-                        mount_metrics::count_lost_file();
+                        mount_metrics::add_to(|all| &all.lost_files, 1);
                         drop(loaded(node.lock_slot().await).map(|mut file| file.closing.take()));
                     }
                 }

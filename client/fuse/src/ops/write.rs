@@ -9,13 +9,13 @@ use eggs_client::Sought;
 use eggs_open_file::{TableOwner, WritePosition};
 use eggs_proto::{AttributeChange, FILE_BYTES_MAX, PAGE_BYTES};
 
-use crate::adapter::WRITE_BYTES_MAX;
-use crate::cluster::told;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::mount_metrics;
 use crate::node::{FileNode, FileState, LockedFile};
 
+/// Largest write request, in bytes; the kernel's own limit.
+pub(crate) const WRITE_BYTES_MAX: u32 = 1 << 20;
 /// Appended bytes are stored after this time, so that other hosts can follow the file.
 const APPEND_DELAY: Duration = Duration::from_millis(400);
 /// The next part of a system call that the kernel has split comes within this time.
@@ -78,7 +78,7 @@ impl FileSystem {
                 content.read(core, offset..end.min(core.size())).await?
             }
         };
-        mount_metrics::count_read(bytes.len());
+        mount_metrics::add_to(|all| &all.read_bytes, bytes.len());
         Ok(bytes)
     }
 
@@ -116,7 +116,7 @@ impl FileSystem {
         file = self.settle(node, file).await?;
         let offset = file.core.offset_of(position);
         let range = offset..offset.saturating_add(write.data.len() as u64);
-        self.check_write(&file, (write.owner.map(|_| write.handle), position), &range)
+        self.check_write(&file, write.owner.map(|_| write.handle), position, &range)
             .await?;
         self.drop_privileges(who, node, &mut file).await?;
         self.keep_bytes(&mut file, position, write.data).await?;
@@ -134,7 +134,7 @@ impl FileSystem {
             ));
         }
         drop(self.settle(node, file).await?);
-        mount_metrics::count_written(len as usize);
+        mount_metrics::add_to(|all| &all.written_bytes, len as usize);
         // The kernel drops these pages before a write that bypasses them, but not always after it.
         if write.owner.is_some() && node.view.lock().readers > 0 {
             self.drop_pages(node.id, range).await;
@@ -146,7 +146,8 @@ impl FileSystem {
     async fn check_write(
         &self,
         file: &FileState,
-        (handle, position): (Option<u64>, WritePosition),
+        handle: Option<u64>,
+        position: WritePosition,
         range: &Range<u64>,
     ) -> FsResult<()> {
         if range.end > FILE_BYTES_MAX {
@@ -155,7 +156,7 @@ impl FileSystem {
         let fixed = file.core.fixed_bytes(handle);
         if position == WritePosition::At(range.start) && range.start < fixed {
             let stored = match &file.content.base {
-                Some(base) => base.seek(range.start, Sought::Data).await.map_err(told)?,
+                Some(base) => base.seek(range.start, Sought::Data).await?,
                 None => None,
             };
             if fixed == u64::MAX || stored.is_some_and(|stored| stored < range.end.min(fixed)) {
@@ -180,7 +181,7 @@ impl FileSystem {
         let stream = || self.cluster.client.create_content(dir, inode);
         let stream = (!file.core.appends(position)).then_some(stream);
         let offset = file.core.offset_of(position);
-        file.content.write(&file.core, (offset, data), stream).await
+        file.content.write(&file.core, offset, data, stream).await
     }
 
     /// The kernel leaves this to the file system when it writes without its page cache.
@@ -238,7 +239,8 @@ impl FileSystem {
     pub(super) async fn resize(
         self: &Arc<Self>,
         who: Caller,
-        (node, mut file): (&Arc<FileNode>, LockedFile),
+        node: &Arc<FileNode>,
+        mut file: LockedFile,
         handle: Option<u64>,
         size: u64,
     ) -> FsResult<LockedFile> {
@@ -314,7 +316,7 @@ impl FileSystem {
         let file = node.lock().await?;
         match mode {
             0 if end > file.core.size() => self
-                .resize(who, (node, file), Some(handle), end)
+                .resize(who, node, file, Some(handle), end)
                 .await
                 .map(drop),
             0 | libc::FALLOC_FL_KEEP_SIZE => Ok(()),

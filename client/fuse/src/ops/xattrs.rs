@@ -6,7 +6,6 @@ use eggs_proto::{AttributeChange, Xattr, XattrMode, XattrName};
 use fuser::INodeNo;
 
 use super::SetattrRequest;
-use crate::cluster::told;
 use crate::errno::{Errno, FsResult};
 use crate::file_system::{Caller, FileSystem};
 use crate::node::LockedFile;
@@ -15,14 +14,10 @@ use crate::xattrs::{self, list};
 impl FileSystem {
     /// The value of an extended attribute.
     pub(crate) async fn get_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<Vec<u8>> {
+        let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
             Some(file) => file.xattrs.get(name).cloned().ok_or(Errno::NODATA),
-            None => self
-                .cluster
-                .client
-                .xattr(self.holder(id)?, name)
-                .await
-                .map_err(told),
+            None => Ok(client.xattr(self.holder(id)?, name).await?),
         }
     }
 
@@ -31,12 +26,7 @@ impl FileSystem {
         if let Some(file) = self.keeper_of_xattrs(id).await {
             return Ok(list(file.xattrs.keys(), who.uid));
         }
-        let all = self
-            .cluster
-            .client
-            .xattrs(self.holder(id)?)
-            .await
-            .map_err(told)?;
+        let all = self.cluster.client.xattrs(self.holder(id)?).await?;
         Ok(list(all.iter().map(|one| &one.name), who.uid))
     }
 
@@ -47,14 +37,10 @@ impl FileSystem {
         xattr: Xattr,
         mode: XattrMode,
     ) -> FsResult<()> {
+        let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
             Some(mut file) => xattrs::set(&mut file.xattrs, xattr, mode),
-            None => self
-                .cluster
-                .client
-                .set_xattr(self.holder(id)?, xattr, mode)
-                .await
-                .map_err(told),
+            None => Ok(client.set_xattr(self.holder(id)?, xattr, mode).await?),
         }
     }
 
@@ -81,14 +67,10 @@ impl FileSystem {
 
     /// Removes an extended attribute.
     pub(crate) async fn remove_xattr(&self, id: INodeNo, name: &XattrName) -> FsResult<()> {
+        let client = &self.cluster.client;
         match self.keeper_of_xattrs(id).await {
             Some(mut file) => file.xattrs.remove(name).map(drop).ok_or(Errno::NODATA),
-            None => self
-                .cluster
-                .client
-                .remove_xattr(self.holder(id)?, name)
-                .await
-                .map_err(told),
+            None => Ok(client.remove_xattr(self.holder(id)?, name).await?),
         }
     }
 

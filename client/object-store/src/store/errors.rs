@@ -7,27 +7,28 @@ use crate::ObjectError;
 
 const STORE: &str = "EggsFS";
 
-/// What a caller of the trait tells apart, with the path.
-pub(super) fn store_error(error: ObjectError) -> Error {
-    let source = Box::new(error.clone());
-    match error {
-        ObjectError::NotFound { key: path } => Error::NotFound { path, source },
-        ObjectError::Exists { key: path } => Error::AlreadyExists { path, source },
-        ObjectError::Changed { key: path } => Error::Precondition { path, source },
-        ObjectError::BadAttribute { .. } => Error::NotSupported { source },
-        ObjectError::Failed {
-            key: path,
-            cause: ClientError::Unauthorized { .. },
-        } => Error::Unauthenticated { path, source },
-        ObjectError::InTheWay { .. }
-        | ObjectError::Contended { .. }
-        | ObjectError::NoTree { .. }
-        | ObjectError::BadKey { .. }
-        | ObjectError::NoUpload { .. }
-        | ObjectError::NoPart { .. }
-        | ObjectError::Failed { .. } => Error::Generic {
-            store: STORE,
-            source,
-        },
+impl From<ObjectError> for Error {
+    fn from(error: ObjectError) -> Self {
+        let source = Box::new(error.clone());
+        match error {
+            ObjectError::NotFound { key: path } => Error::NotFound { path, source },
+            ObjectError::Exists { key: path } => Error::AlreadyExists { path, source },
+            ObjectError::Changed { key: path } => Error::Precondition { path, source },
+            ObjectError::BadAttribute { .. } => Error::NotSupported { source },
+            ObjectError::Failed {
+                key: path,
+                cause: ClientError::Unauthorized { .. },
+            } => Error::Unauthenticated { path, source },
+            ObjectError::InTheWay { .. }
+            | ObjectError::Contended { .. }
+            | ObjectError::NoTree { .. }
+            | ObjectError::BadKey { .. }
+            | ObjectError::NoUpload { .. }
+            | ObjectError::NoPart { .. }
+            | ObjectError::Failed { .. } => Error::Generic {
+                store: STORE,
+                source,
+            },
+        }
     }
 }

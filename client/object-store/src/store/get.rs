@@ -7,14 +7,13 @@ use futures::future::try_join;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{
-    Attributes, Extensions, GetOptions, GetRange, GetResult, GetResultPayload, ObjectMeta, Result,
+    Extensions, GetOptions, GetRange, GetResult, GetResultPayload, ObjectMeta, Result,
     coalesce_ranges,
 };
 
-use super::errors::store_error;
 use super::{EggsStore, key_of, meta_of};
 use crate::object_error::failed;
-use crate::{FoundObject, ObjectError, ObjectKey};
+use crate::{FoundObject, ObjectKey};
 
 /// Ranges that are closer than this are read as one, in bytes: reading on costs less than asking
 /// again.
@@ -42,9 +41,14 @@ impl EggsStore {
         };
         let mut described = object.clone();
         let both = try_join(bytes, self.tree.describe(&mut described));
-        let (bytes, properties) = both.await.map_err(store_error)?;
-        let (payload, attributes) = (bytes.map_err(store_error).boxed(), properties.attributes);
-        Ok(result(payload, meta, range, attributes))
+        let (bytes, properties) = both.await?;
+        Ok(GetResult {
+            payload: GetResultPayload::Stream(bytes.err_into().boxed()),
+            meta,
+            range,
+            attributes: properties.attributes,
+            extensions: Extensions::default(),
+        })
     }
 
     pub(super) async fn get_object_ranges(
@@ -57,13 +61,13 @@ impl EggsStore {
         let wanted = ranges.iter().cloned().map(GetRange::Bounded);
         let wanted = wanted.map(|range| range_of(location, &range, meta.size));
         let wanted = wanted.collect::<Result<Vec<_>>>()?;
-        let reader = self.tree.read(&object).await.map_err(store_error)?;
+        let reader = self.tree.read(&object).await?;
         let read = |range: Range<u64>| {
             let (reader, failed) = (reader.clone(), failed(&key));
             async move {
                 let len = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
                 let bytes = reader.read_at(range.start, len).await;
-                bytes.map_err(|error| store_error(failed(error)))
+                bytes.map_err(|error| failed(error).into())
             }
         };
         coalesce_ranges(&wanted, read, COALESCE_BYTES).await
@@ -74,19 +78,15 @@ impl EggsStore {
         key: &ObjectKey,
         version: Option<&str>,
     ) -> Result<(FoundObject, ObjectMeta)> {
-        let missing = || {
-            let key = key.to_string();
-            store_error(ObjectError::NotFound { key })
-        };
         let found = match version {
             None => self.tree.find(key).await,
             Some(version) => {
-                let version = version.parse().map_err(|_| missing())?;
+                let version = version.parse().map_err(|_| key.missing())?;
                 self.tree.find_version(key, version).await
             }
         };
-        let found = found.map_err(store_error)?;
-        let meta = meta_of(&found).ok_or_else(missing)?;
+        let found = found?;
+        let meta = meta_of(&found).ok_or_else(|| key.missing())?;
         Ok((found, meta))
     }
 }
@@ -98,19 +98,4 @@ fn range_of(location: &Path, range: &GetRange, size: u64) -> Result<Range<u64>> 
             store: "EggsFS",
             source: format!("'{location}': {source}").into(),
         })
-}
-
-fn result(
-    bytes: futures::stream::BoxStream<'static, Result<Bytes>>,
-    meta: ObjectMeta,
-    range: Range<u64>,
-    attributes: Attributes,
-) -> GetResult {
-    GetResult {
-        payload: GetResultPayload::Stream(bytes),
-        meta,
-        range,
-        attributes,
-        extensions: Extensions::default(),
-    }
 }

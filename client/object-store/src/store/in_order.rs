@@ -15,7 +15,6 @@ use object_store::{Error, MultipartUpload, PutPayload, PutResult, Result, Upload
 use parking_lot::Mutex as SyncMutex;
 use tokio::sync::Mutex;
 
-use super::errors::store_error;
 use super::put_result;
 use crate::{ObjectWriter, PutCondition};
 
@@ -56,21 +55,11 @@ impl UploadInOrder {
 }
 
 impl SharedUpload {
-    fn first(&self) -> Option<Bytes> {
-        let waiting = self.waiting.lock();
-        waiting.front().cloned()
-    }
-
-    fn pop(&self) {
-        let mut waiting = self.waiting.lock();
-        waiting.pop_front();
-    }
-
     /// Writes what is waiting, up to a place in the object. May be given up at any time.
     async fn write_to(&self, end: u64) -> Result<()> {
         let mut progress = self.progress.lock().await;
         while progress.done < end {
-            let Some(bytes) = self.first() else {
+            let Some(bytes) = self.waiting.lock().front().cloned() else {
                 break; // not met: all up to `end` was waiting
             };
             let done = progress.done;
@@ -78,9 +67,9 @@ impl SharedUpload {
             // A future that was dropped may have written the first bytes.
             let begun = usize::try_from(writer.len() - done).unwrap_or(usize::MAX);
             let rest = bytes.get(begun..).unwrap_or_default();
-            writer.write(rest).await.map_err(store_error)?;
+            writer.write(rest).await?;
             progress.done += bytes.len() as u64;
-            self.pop();
+            self.waiting.lock().pop_front();
         }
         Ok(())
     }
@@ -104,15 +93,12 @@ impl MultipartUpload for UploadInOrder {
     async fn complete(&mut self) -> Result<PutResult> {
         self.shared.write_to(self.len).await?;
         let mut writer = self.shared.take().await?;
-        let written = writer.finish(PutCondition::Always).await;
-        written
-            .map(|object| put_result(&object))
-            .map_err(store_error)
+        Ok(put_result(&writer.finish(PutCondition::Always).await?))
     }
 
     async fn abort(&mut self) -> Result<()> {
         let writer = self.shared.take().await?;
-        writer.abort().await.map_err(store_error)
+        Ok(writer.abort().await?)
     }
 }
 
@@ -127,6 +113,6 @@ impl fmt::Debug for UploadInOrder {
 fn over() -> Error {
     Error::Generic {
         store: "EggsFS",
-        source: "the upload was completed or given up".into(),
+        source: "the upload was already completed or aborted".into(),
     }
 }

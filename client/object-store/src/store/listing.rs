@@ -1,23 +1,17 @@
 //! Listing objects.
 
 use async_trait::async_trait;
+use futures::TryFutureExt as _;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use object_store::list::{PaginatedListOptions, PaginatedListResult, PaginatedListStore};
 use object_store::path::Path;
 use object_store::{Extensions, ListResult, ObjectMeta, Result};
 
-use super::errors::store_error;
 use super::{EggsStore, meta_of};
 use crate::{KeyEntry, KeyListing, KeyWalk};
 
 /// Most entries of a page, as in S3.
 const PAGE_MAX: usize = 1000;
-
-/// Where a listing is.
-enum ListProgress {
-    Beginning(EggsStore, String, String),
-    Walking(Box<KeyWalk>),
-}
 
 impl EggsStore {
     pub(super) fn list_objects(
@@ -25,30 +19,17 @@ impl EggsStore {
         prefix: Option<&Path>,
         after: &str,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
-        let progress = ListProgress::Beginning(self.clone(), directory(prefix), after.to_owned());
-        let objects = stream::try_unfold(progress, |progress| async {
-            let mut walk = match progress {
-                ListProgress::Walking(walk) => walk,
-                ListProgress::Beginning(store, prefix, after) => {
-                    let listing = KeyListing {
-                        prefix: &prefix,
-                        after: &after,
-                        delimiter: "",
-                        wanted: PAGE_MAX,
-                    };
-                    Box::new(store.tree.list(listing).await.map_err(store_error)?)
-                }
+        let (tree, prefix, after) = (self.tree.clone(), directory(prefix), after.to_owned());
+        let entries = async move {
+            let listing = KeyListing {
+                prefix: &prefix,
+                after: &after,
+                delimiter: "",
+                wanted: PAGE_MAX,
             };
-            while let Some(entry) = walk.next().await.map_err(store_error)? {
-                if let KeyEntry::Object(object) = entry {
-                    if let Some(meta) = meta_of(&object) {
-                        return Ok(Some((meta, ListProgress::Walking(walk))));
-                    }
-                }
-            }
-            Ok(None)
-        });
-        objects.boxed()
+            Ok(stream::try_unfold(tree.list(listing).await?, next_object))
+        };
+        entries.try_flatten_stream().boxed()
     }
 
     pub(super) async fn list_directory(&self, prefix: Option<&Path>) -> Result<ListResult> {
@@ -58,9 +39,9 @@ impl EggsStore {
             delimiter: "/",
             wanted: PAGE_MAX,
         };
-        let mut walk = self.tree.list(listing).await.map_err(store_error)?;
+        let mut walk = self.tree.list(listing).await?;
         let mut listed = empty_list();
-        while let Some(entry) = walk.next().await.map_err(store_error)? {
+        while let Some(entry) = walk.next().await? {
             add(&mut listed, &entry);
         }
         Ok(listed)
@@ -83,9 +64,9 @@ impl PaginatedListStore for EggsStore {
             delimiter: options.delimiter.as_deref().unwrap_or_default(),
             wanted: room + 1,
         };
-        let mut walk = self.tree.list(listing).await.map_err(store_error)?;
+        let mut walk = self.tree.list(listing).await?;
         let (mut result, mut last, mut count) = (empty_list(), None, 0);
-        while let Some(entry) = walk.next().await.map_err(store_error)? {
+        while let Some(entry) = walk.next().await? {
             if count == room {
                 let page_token = last;
                 return Ok(PaginatedListResult { result, page_token });
@@ -99,6 +80,17 @@ impl PaginatedListStore for EggsStore {
             page_token: None,
         })
     }
+}
+
+async fn next_object(mut walk: KeyWalk) -> Result<Option<(ObjectMeta, KeyWalk)>> {
+    while let Some(entry) = walk.next().await? {
+        if let KeyEntry::Object(object) = entry {
+            if let Some(meta) = meta_of(&object) {
+                return Ok(Some((meta, walk)));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// A prefix of the trait ends between names.

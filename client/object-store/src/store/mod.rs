@@ -13,8 +13,7 @@ use std::ops::Range;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use eggs_proto::FileTime;
-use eggs_proto::shard::Replace;
+use eggs_client::{FileTime, Replace};
 use futures::stream::{BoxStream, StreamExt as _};
 use object_store::path::Path;
 use object_store::{
@@ -24,7 +23,6 @@ use object_store::{
 };
 
 use crate::{FoundObject, ObjectError, ObjectKey, ObjectTree, ObjectVersion, PutCondition};
-use errors::store_error;
 
 /// Objects deleted at the same time.
 const DELETED_AT_ONCE: usize = 16;
@@ -33,7 +31,7 @@ const DELETED_AT_ONCE: usize = 16;
 ///
 /// Listings come in the order of keys. Tags are ignored, as the trait asks for; the attribute
 /// `StorageClass` is refused.
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct EggsStore {
     tree: ObjectTree,
 }
@@ -56,12 +54,6 @@ impl fmt::Display for EggsStore {
     }
 }
 
-impl fmt::Debug for EggsStore {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(&self.tree, f)
-    }
-}
-
 #[async_trait]
 impl ObjectStore for EggsStore {
     async fn put_opts(
@@ -76,15 +68,11 @@ impl ObjectStore for EggsStore {
             PutMode::Update(expected) => PutCondition::Is(expected_version(location, &expected)?),
         };
         let key = key_of(location)?;
-        let writer = self.tree.begin(&key, &options.attributes.into()).await;
-        let mut writer = writer.map_err(store_error)?;
+        let mut writer = self.tree.begin(&key, &options.attributes.into()).await?;
         for bytes in &payload {
-            writer.write(bytes).await.map_err(store_error)?;
+            writer.write(bytes).await?;
         }
-        let written = writer.finish(condition).await;
-        written
-            .map(|object| put_result(&object))
-            .map_err(store_error)
+        Ok(put_result(&writer.finish(condition).await?))
     }
 
     async fn put_multipart_opts(
@@ -93,8 +81,7 @@ impl ObjectStore for EggsStore {
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
         let key = key_of(location)?;
-        let writer = self.tree.begin(&key, &options.attributes.into()).await;
-        let writer = writer.map_err(store_error)?;
+        let writer = self.tree.begin(&key, &options.attributes.into()).await?;
         Ok(Box::new(in_order::UploadInOrder::new(writer)))
     }
 
@@ -116,7 +103,7 @@ impl ObjectStore for EggsStore {
             async move {
                 let location = location?;
                 let key = key_of(&location)?;
-                tree.remove(&key).await.map_err(store_error)?;
+                tree.remove(&key).await?;
                 Ok(location)
             }
         });
@@ -145,9 +132,9 @@ impl ObjectStore for EggsStore {
             CopyMode::Create => PutCondition::Absent,
         };
         let (from, to) = (key_of(from)?, key_of(to)?);
-        let original = self.tree.find(&from).await.map_err(store_error)?;
-        let copied = self.tree.copy(original, &to, condition);
-        copied.await.map(drop).map_err(store_error)
+        let original = self.tree.find(&from).await?;
+        self.tree.copy(original, &to, condition).await?;
+        Ok(())
     }
 
     async fn rename_opts(&self, from: &Path, to: &Path, options: RenameOptions) -> Result<()> {
@@ -156,23 +143,23 @@ impl ObjectStore for EggsStore {
             RenameTargetMode::Create => Replace::Never,
         };
         let (from, to) = (key_of(from)?, key_of(to)?);
-        let renamed = self.tree.rename(&from, &to, replace).await;
-        renamed.map_err(store_error)
+        Ok(self.tree.rename(&from, &to, replace).await?)
     }
 }
 
 fn key_of(location: &Path) -> Result<ObjectKey> {
-    ObjectKey::new(location.as_ref()).map_err(store_error)
+    Ok(ObjectKey::new(location.as_ref())?)
 }
 
 /// The version that a caller has seen. What was never one of ours is not the current one either.
-fn expected_version(location: &Path, expected: &UpdateVersion) -> Result<ObjectVersion> {
+fn expected_version(
+    location: &Path,
+    expected: &UpdateVersion,
+) -> Result<ObjectVersion, ObjectError> {
     let told = expected.e_tag.as_ref().or(expected.version.as_ref());
     let parsed = told.and_then(|text| text.parse().ok());
-    parsed.ok_or_else(|| {
-        store_error(ObjectError::Changed {
-            key: location.to_string(),
-        })
+    parsed.ok_or_else(|| ObjectError::Changed {
+        key: location.to_string(),
     })
 }
 

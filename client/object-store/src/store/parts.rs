@@ -5,9 +5,8 @@ use object_store::multipart::{MultipartStore, PartId};
 use object_store::path::Path;
 use object_store::{MultipartId, PutMultipartOptions, PutPayload, PutResult, Result};
 
-use super::errors::store_error;
 use super::{EggsStore, key_of, put_result};
-use crate::{ObjectError, ObjectKey, PutCondition, UploadId};
+use crate::{ObjectError, OpenUpload, PutCondition};
 
 #[async_trait]
 impl MultipartStore for EggsStore {
@@ -24,7 +23,7 @@ impl MultipartStore for EggsStore {
         let key = key_of(path)?;
         let properties = options.attributes.into();
         let upload = self.tree.begin_upload(&key, &properties, None).await;
-        upload.map(|id| id.to_string()).map_err(store_error)
+        Ok(upload?.to_string())
     }
 
     async fn put_part(
@@ -34,15 +33,12 @@ impl MultipartStore for EggsStore {
         index: usize,
         payload: PutPayload,
     ) -> Result<PartId> {
-        let key = key_of(path)?;
-        let id = id_of(&key, id)?;
-        let upload = self.tree.upload(&key, id).await.map_err(store_error)?;
-        let part = upload.begin_part(number_of(index)).await;
-        let mut part = part.map_err(store_error)?;
+        let upload = self.find_upload(path, id).await?;
+        let mut part = upload.begin_part(number_of(index)).await?;
         for bytes in &payload {
-            part.content.write(bytes).await.map_err(store_error)?;
+            part.content.write(bytes).await?;
         }
-        let part = part.finish().await.map_err(store_error)?;
+        let part = part.finish().await?;
         Ok(PartId {
             content_id: part.version.to_string(),
         })
@@ -54,45 +50,39 @@ impl MultipartStore for EggsStore {
         id: &MultipartId,
         parts: Vec<PartId>,
     ) -> Result<PutResult> {
-        let key = key_of(path)?;
-        let id = id_of(&key, id)?;
-        let complete = async {
-            let upload = self.tree.upload(&key, id).await?;
-            let mut stored = upload.parts().await?;
-            let parts = parts.iter().enumerate().map(|(index, named)| {
-                let number = number_of(index);
-                let part = stored.remove(&number);
-                let part = part.filter(|part| part.version.to_string() == named.content_id);
-                part.ok_or_else(|| ObjectError::NoPart {
-                    key: key.to_string(),
-                    number,
-                })
-            });
-            let parts = parts.collect::<Result<Vec<_>, _>>()?;
-            let mut writer = upload.assemble(&parts).await?;
-            let object = writer.finish(PutCondition::Always).await?;
-            upload.clean_up().await;
-            Ok(object)
-        };
-        let object = complete.await.map_err(store_error)?;
+        let upload = self.find_upload(path, id).await?;
+        let mut stored = upload.parts().await?;
+        let parts = parts.iter().enumerate().map(|(index, named)| {
+            let number = number_of(index);
+            let part = stored.remove(&number);
+            let part = part.filter(|part| part.version.to_string() == named.content_id);
+            part.ok_or_else(|| ObjectError::NoPart {
+                key: path.to_string(),
+                number,
+            })
+        });
+        let parts = parts.collect::<Result<Vec<_>, _>>()?;
+        let mut writer = upload.assemble(&parts).await?;
+        let object = writer.finish(PutCondition::Always).await?;
+        upload.clean_up().await;
         Ok(put_result(&object))
     }
 
     async fn abort_multipart(&self, path: &Path, id: &MultipartId) -> Result<()> {
-        let key = key_of(path)?;
-        let id = id_of(&key, id)?;
-        let upload = self.tree.upload(&key, id).await.map_err(store_error)?;
-        upload.abort().await.map_err(store_error)
+        let upload = self.find_upload(path, id).await?;
+        Ok(upload.abort().await?)
     }
 }
 
-fn id_of(key: &ObjectKey, text: &str) -> Result<UploadId> {
-    text.parse().map_err(|_| {
-        store_error(ObjectError::NoUpload {
+impl EggsStore {
+    async fn find_upload(&self, path: &Path, id: &str) -> Result<OpenUpload> {
+        let key = key_of(path)?;
+        let id = id.parse().map_err(|_| ObjectError::NoUpload {
             key: key.to_string(),
-            upload: text.to_owned(),
-        })
-    })
+            upload: id.to_owned(),
+        })?;
+        Ok(self.tree.upload(&key, id).await?)
+    }
 }
 
 /// Parts are counted from 0 here and from 1 there.

@@ -1,8 +1,7 @@
 //! Listing uploads, and removing old ones.
 
-use eggs_client::ClientError;
-use eggs_proto::shard::{SortedEntry, SortedListing};
-use eggs_proto::{InodeId, InodeKind, LIST_ENTRIES_MAX, Time};
+use eggs_client::proto::LIST_ENTRIES_MAX;
+use eggs_client::{ClientError, InodeId, InodeKind, SortedEntry, SortedListing, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::{ListedUpload, UploadIntent, parse_name};

@@ -13,7 +13,7 @@ mod spool;
 use std::fmt;
 use std::str::FromStr;
 
-use eggs_proto::{Name, ShardId, Time, Xattr};
+use eggs_client::{Name, ShardId, Time, Xattr};
 use serde::{Deserialize, Serialize};
 
 use crate::{ChecksumMethod, ObjectError, ObjectKey};

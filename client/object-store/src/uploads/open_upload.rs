@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_client::ClientError;
-use eggs_proto::shard::Replace;
-use eggs_proto::{AttributeChange, InodeId};
+use eggs_client::{AttributeChange, ClientError, InodeId, Replace};
 
 use super::{UploadId, UploadIntent, parse_name};
 use crate::object_error::failed;

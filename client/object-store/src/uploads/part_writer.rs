@@ -1,16 +1,15 @@
 //! Writing a part.
 
-use eggs_proto::shard::{PublishTarget, Replace};
+use eggs_client::{PublishTarget, Replace};
 
 use super::{OpenUpload, PART_NUMBER_MAX};
 use crate::object_error::failed;
-use crate::{FoundObject, ObjectError, ObjectKey, ObjectWriter};
+use crate::{FoundObject, ObjectError, ObjectWriter};
 
 /// A part being written. Dropped before [`PartWriter::finish`], it never was.
 pub struct PartWriter {
     /// Takes the bytes and the digests of the part.
     pub content: ObjectWriter,
-    key: ObjectKey,
     target: PublishTarget,
 }
 
@@ -30,7 +29,6 @@ impl OpenUpload {
         }
         Ok(PartWriter {
             content,
-            key: key.clone(),
             target: PublishTarget::Name {
                 dir: self.spool,
                 name: self.id.part_name(number)?,
@@ -45,6 +43,7 @@ impl PartWriter {
     pub async fn finish(mut self) -> Result<FoundObject, ObjectError> {
         let size = self.content.len();
         let linked = self.content.publish(self.target).await;
-        Ok(self.content.found(linked.map_err(failed(&self.key))?, size))
+        let linked = linked.map_err(failed(&self.content.key))?;
+        Ok(self.content.found(linked, size))
     }
 }

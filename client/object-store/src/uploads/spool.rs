@@ -5,8 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use eggs_client::ClientError;
-use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, NewAttributes, Refusal, ShardId, Time};
+use eggs_client::{ClientError, InodeId, Name, NewAttributes, Refusal, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 
@@ -23,24 +22,11 @@ pub(crate) struct SpoolDirectories(Mutex<BTreeMap<ShardId, InodeId>>);
 
 impl SpoolDirectories {
     fn get(&self, shard: ShardId) -> Option<InodeId> {
-        let known = self.0.lock();
-        known.get(&shard).copied()
-    }
-
-    /// A shard may have several directories. All processes must use the same one, so they take the
-    /// one that got its name first.
-    fn learn(&self, mut found: Vec<(Time, InodeId)>) {
-        found.sort_unstable();
-        *self.0.lock() = found
-            .into_iter()
-            .rev()
-            .map(|(_, dir)| (dir.shard(), dir))
-            .collect();
+        self.0.lock().get(&shard).copied()
     }
 
     pub(super) fn forget(&self, shard: ShardId) {
-        let mut known = self.0.lock();
-        known.remove(&shard);
+        self.0.lock().remove(&shard);
     }
 }
 
@@ -64,21 +50,13 @@ impl ObjectTree {
             Err(error) if error.is_not_found() => return Ok(Vec::new()),
             found => found?.inode,
         };
-        let (mut found, mut after) = (Vec::new(), None);
-        loop {
-            let page = self.client.list(home, after, LIST_ENTRIES_MAX).await?;
-            after = page.cursor().filter(|_| page.more);
-            let entries = page
-                .entries
-                .iter()
-                .map(|entry| (entry.dentry.created, entry.dentry.inode));
-            found.extend(entries.filter(|(_, inode)| inode.is_directory()));
-            if after.is_none() {
-                let all = found.iter().map(|(_, dir)| *dir).collect();
-                self.spools.learn(found);
-                return Ok(all);
-            }
-        }
+        let mut found = self.client.list_subdirectories(home, usize::MAX).await?;
+        // A shard may have several directories. All processes must use the same one, so they take
+        // the one that got its name first.
+        found.sort_unstable_by_key(|entry| (entry.dentry.created, entry.dentry.inode));
+        let dirs = found.iter().map(|entry| entry.dentry.inode);
+        *self.spools.0.lock() = dirs.clone().rev().map(|dir| (dir.shard(), dir)).collect();
+        Ok(dirs.collect())
     }
 
     /// The spool on a shard, which is made unless it is there.

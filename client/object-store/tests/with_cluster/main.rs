@@ -8,9 +8,8 @@ mod own;
 mod small_cluster;
 mod suite;
 
-use eggs_client::Client;
+use eggs_client::{Client, InodeId, Name, NewAttributes};
 use eggs_object_store::{EggsStore, ObjectTree};
-use eggs_proto::{InodeId, Name, NewAttributes};
 
 const NEW: NewAttributes = NewAttributes {
     mode: 0o755,

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use eggs_client::{Client, CommitTarget, ReplacedContent};
+use eggs_client::proto::shard::{KeepOld, ShardQuery, ShardReply};
+use eggs_client::{Client, CommitTarget, EntryName, InodeId, Name, ReplacedContent};
 use eggs_object_store::{ObjectError, ObjectKey, ObjectProperties, PutCondition};
-use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{KeepOld, ShardQuery, ShardReply};
-use eggs_proto::{InodeId, Name};
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use object_store::{
@@ -159,8 +157,10 @@ pub async fn parts_become_extents(client: &Client) {
             panic!("extents")
         };
         let blocks = extents.into_iter().flat_map(|extent| match extent.body {
-            eggs_proto::ExtentBody::Blocks { blocks, .. } => blocks,
-            eggs_proto::ExtentBody::Inline(_) | eggs_proto::ExtentBody::Hole => Vec::new(),
+            eggs_client::proto::ExtentBody::Blocks { blocks, .. } => blocks,
+            eggs_client::proto::ExtentBody::Inline(_) | eggs_client::proto::ExtentBody::Hole => {
+                Vec::new()
+            }
         });
         blocks.map(|block| block.block).collect::<Vec<_>>()
     };
@@ -247,9 +247,9 @@ pub async fn what_is_dropped_leaves_nothing(client: &Client) {
     let mut part = upload.begin_part(1).await.unwrap();
     part.content.write(b"part").await.unwrap();
     part.finish().await.unwrap();
-    assert_eq!(tree.expire_uploads(eggs_proto::Time(0)).await.unwrap(), 0);
+    assert_eq!(tree.expire_uploads(eggs_client::Time(0)).await.unwrap(), 0);
     assert_eq!(
-        tree.expire_uploads(eggs_proto::Time(u64::MAX))
+        tree.expire_uploads(eggs_client::Time(u64::MAX))
             .await
             .unwrap(),
         2

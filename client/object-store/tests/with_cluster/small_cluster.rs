@@ -9,8 +9,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use eggs_client::{Client, ClientConfig};
-use eggs_rpc::{Credentials, PeerRole};
+use eggs_client::{Client, ClientConfig, Credentials, PeerRole};
 use tempfile::TempDir;
 
 /// Stops the cluster, and all other processes whose command lines name its directory, when this

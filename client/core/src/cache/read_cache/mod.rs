@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use eggs_proto::PAGE_BYTES;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -21,7 +21,7 @@ use super::directory::{CacheDirectory, CacheError, failed};
 use super::format::{ChunkName, FILE_NAME, SLOT_BYTES, SLOT_PAGES, slots_in};
 use super::index::SlotIndex;
 use super::key::ContentKey;
-use super::statistics::{CacheCounters, CacheStatistics, count};
+use super::statistics::CacheStatistics;
 use super::store::{ChunkPages, SlotStore};
 
 /// Minimum size of a cache, in bytes.
@@ -68,20 +68,18 @@ impl fmt::Debug for ReadCache {
 struct CacheState {
     index: Mutex<SlotIndex>,
     store: SlotStore,
-    counters: CacheCounters,
+    counters: Mutex<CacheStatistics>,
     /// Bytes that wait to be written.
     waiting: AtomicUsize,
     paused_until: Mutex<Option<Instant>>,
     _lock: File,
 }
 
-/// Whole pages to write to the cache.
+/// Pages to write to the cache. Only the last page of the content may be short.
 struct CacheFill {
     key: ContentKey,
     first_page: u64,
     bytes: Bytes,
-    /// Number of valid bytes in the last page, if it is the short end of the content; otherwise 0.
-    short: usize,
 }
 
 /// Pages of a chunk and the slot that contains them.
@@ -115,7 +113,7 @@ impl ReadCache {
         let shared = Arc::new(CacheState {
             index: Mutex::new(index),
             store,
-            counters: CacheCounters::default(),
+            counters: Mutex::default(),
             waiting: AtomicUsize::new(0),
             paused_until: Mutex::default(),
             _lock: lock,
@@ -148,8 +146,11 @@ impl ReadCache {
 
     /// Returns counters since the cache was opened.
     pub fn statistics(&self) -> CacheStatistics {
-        let used = self.shared.index().used() as u64;
-        self.shared.counters.read(used * SLOT_BYTES as u64)
+        let used = self.shared.index.lock().used() as u64;
+        CacheStatistics {
+            used_bytes: used * SLOT_BYTES as u64,
+            ..*self.shared.counters.lock()
+        }
     }
 
     /// Waits until the cache has written everything read so far, at most for `limit`.
@@ -167,13 +168,13 @@ impl ReadCache {
     /// Returns a range of the content, if the cache has all of it.
     pub(crate) async fn get(&self, key: ContentKey, range: Range<u64>) -> Option<Bytes> {
         let bytes = self.try_get(key, range).await;
-        let counters = &self.shared.counters;
+        let mut counters = self.shared.counters.lock();
         match &bytes {
             Some(bytes) => {
-                count(&counters.hits, 1);
-                count(&counters.hit_bytes, bytes.len() as u64);
+                counters.hits += 1;
+                counters.hit_bytes += bytes.len() as u64;
             }
-            None => count(&counters.misses, 1),
+            None => counters.misses += 1,
         }
         bytes
     }
@@ -228,30 +229,24 @@ impl ReadCache {
         }
         let bytes = bytes.slice((start - from) as usize..(end - from) as usize);
         let len = bytes.len();
-        let short = len % PAGE_BYTES;
         let fill = CacheFill {
             key,
             first_page,
             bytes,
-            short,
         };
         let before = self.shared.waiting.fetch_add(len, Ordering::AcqRel);
         let fits = before + len <= WAITING_BYTES_MAX && !self.shared.is_paused();
         if !fits || self.fills.try_send(fill).is_err() {
             self.shared.waiting.fetch_sub(len, Ordering::AcqRel);
-            count(&self.shared.counters.dropped_bytes, len as u64);
+            self.shared.counters.lock().dropped_bytes += len as u64;
         }
     }
 }
 
 impl CacheState {
-    fn index(&self) -> MutexGuard<'_, SlotIndex> {
-        self.index.lock()
-    }
-
     /// Returns the slots of these pages, if the cache has all of them.
     fn find(&self, key: ContentKey, pages: Range<u64>) -> Option<Vec<CachedChunk>> {
-        let mut index = self.index();
+        let mut index = self.index.lock();
         chunks(key, pages)
             .map(|(name, pages)| {
                 let slot = index.find(&name, pages.bits())?;
@@ -269,8 +264,8 @@ impl CacheState {
             let (out, others) = rest.split_at_mut(pages.count * PAGE_BYTES);
             rest = others;
             if !self.store.read(*slot, name, *pages, out)? {
-                self.index().forget(*slot, name);
-                count(&self.counters.damaged, 1);
+                self.index.lock().forget(*slot, name);
+                self.counters.lock().damaged += 1;
                 return Ok(None);
             }
         }
@@ -282,10 +277,10 @@ impl CacheState {
         while let Ok(fill) = fills.recv() {
             let len = fill.bytes.len();
             if self.is_paused() {
-                count(&self.counters.dropped_bytes, len as u64);
+                self.counters.lock().dropped_bytes += len as u64;
             } else {
                 match self.fill(&fill) {
-                    Ok(()) => count(&self.counters.filled_bytes, len as u64),
+                    Ok(()) => self.counters.lock().filled_bytes += len as u64,
                     Err(error) => self.pause(&error),
                 }
             }
@@ -295,30 +290,30 @@ impl CacheState {
 
     fn fill(&self, fill: &CacheFill) -> io::Result<()> {
         let mut whole = fill.bytes.clone();
-        if fill.short > 0 {
+        if whole.len() % PAGE_BYTES != 0 {
             let mut padded = Vec::from(whole);
-            padded.resize(padded.len() + PAGE_BYTES - fill.short, 0);
+            padded.resize(padded.len().next_multiple_of(PAGE_BYTES), 0);
             whole = padded.into();
         }
         let end = fill.first_page + (whole.len() / PAGE_BYTES) as u64;
         for (name, pages) in chunks(fill.key, fill.first_page..end) {
             let bytes = whole.split_to(pages.count * PAGE_BYTES);
-            let Some(placed) = self.index().place(&name) else {
+            let Some(placed) = self.index.lock().place(&name) else {
                 return Ok(());
             };
-            count(&self.counters.evicted, u64::from(placed.evicted));
+            self.counters.lock().evicted += u64::from(placed.evicted);
             if placed.present & pages.bits() == pages.bits() {
                 continue;
             }
-            let written =
-                self.store
-                    .write(placed.slot, &name, placed.present, (pages.first, &bytes));
+            let written = self
+                .store
+                .write(placed.slot, &name, placed.present, pages.first, &bytes);
             match written {
                 Ok(present) => {
-                    self.index().set(placed.slot, Some((name, present)));
+                    self.index.lock().set(placed.slot, Some((name, present)));
                 }
                 Err(error) => {
-                    self.index().forget(placed.slot, &name);
+                    self.index.lock().forget(placed.slot, &name);
                     return Err(error);
                 }
             }
@@ -333,7 +328,7 @@ impl CacheState {
 
     /// Stops using the cache for a while after a failure.
     fn pause(&self, error: &io::Error) {
-        count(&self.counters.failures, 1);
+        self.counters.lock().failures += 1;
         let now = Instant::now();
         let mut until = self.paused_until.lock();
         if until.is_none_or(|until| until <= now) {

@@ -1,0 +1,51 @@
+//! Keeps the drafts of this mount alive, and answers when another host meets one (ADR 67).
+//!
+//! **Invariant:** the mount answers a recall only after it has ended the drafts of all files that
+//! were closed before the recall came. Linux queues RELEASE before `close` returns, so reading the
+//! kernel's queue to its end finds them all, without a timer.
+
+mod tasks;
+
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
+
+use eggs_client::{Client, ClientError, SavedDraft};
+use eggs_proto::shard::DraftFate;
+use eggs_proto::{Cookie, InodeId, ShardId};
+use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
+
+/// A draft that is renewed until this is dropped.
+pub(crate) struct KeptDraft {
+    pub(crate) file: InodeId,
+    pub(crate) cookie: Cookie,
+    client: Client,
+    /// Held during a renewal, so that an older fate never overtakes a newer one.
+    saved: Arc<tokio::sync::Mutex<SavedDraft>>,
+    _keeper: AbortOnDropHandle<()>,
+}
+
+/// The tasks that wait for recalls, by shard and owner. Each lives as long as a draft or loan needs
+/// it.
+#[derive(Default)]
+pub(crate) struct RecallListeners(Mutex<HashMap<(ShardId, u64), Weak<RecallListener>>>);
+
+pub(crate) type RecallListener = AbortOnDropHandle<()>;
+
+impl KeptDraft {
+    pub(crate) async fn saved(&self) -> SavedDraft {
+        self.saved.lock().await.clone()
+    }
+
+    /// Sets the fate that later renewals tell.
+    pub(crate) async fn expect(&self, fate: DraftFate) {
+        self.saved.lock().await.terms.at_deadline = fate;
+    }
+
+    /// Tells the shard another fate.
+    pub(crate) async fn renew(&self, fate: DraftFate) -> Result<(), ClientError> {
+        let mut saved = self.saved.lock().await;
+        saved.terms.at_deadline = fate;
+        self.client.renew_draft(saved.clone()).await
+    }
+}
