@@ -59,7 +59,7 @@ pub enum AccessFileError {
     },
     /// It is not what docs/use/s3.md describes. The source is left out: it could show a secret.
     #[error(
-        "line {line} of {} does not fit: a [[key]] has an id and a secret, and may have a root and read-only; public-buckets comes before the keys",
+        "line {line} of {} is invalid: a [[key]] has an id and a secret, and may have a root and read-only; public-buckets comes before the keys",
         path.display()
     )]
     Malformed {

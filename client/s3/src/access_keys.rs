@@ -40,7 +40,7 @@ struct AccessKey {
 #[derive(Debug, thiserror::Error)]
 pub enum BadAccessKeys {
     /// Two keys with the same id.
-    #[error("the access key '{0}' is there twice")]
+    #[error("the access key '{0}' is defined twice")]
     Twice(String),
     /// The id is empty.
     #[error("an access key needs an id")]
@@ -51,7 +51,7 @@ pub enum BadAccessKeys {
     )]
     ShortSecret(String),
     /// Not a directory below that of the server.
-    #[error("the root of the access key '{id}'")]
+    #[error("the root of the access key '{id}' is not a valid path")]
     Root {
         /// The key.
         id: String,
@@ -161,7 +161,7 @@ impl AccessGate {
                 .and_then(Result::err)
                 .map(|error| format!("{error:#}"));
             if error.is_some() && error != complaint {
-                tracing::warn!(error, "the previous access keys stay in use");
+                tracing::warn!(error, "cannot reload; the previous access keys stay in use");
             }
             complaint = error;
         }

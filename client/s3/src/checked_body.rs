@@ -62,7 +62,8 @@ impl<'a> ExpectedSums<'a> {
     /// include a checksum of the kind `also`.
     pub async fn receive(
         &self,
-        (mut body, trailers): (Option<StreamingBlob>, Option<&TrailingHeaders>),
+        mut body: Option<StreamingBlob>,
+        trailers: Option<&TrailingHeaders>,
         also: Option<ChecksumKind>,
         writer: &mut ObjectWriter,
     ) -> S3Result<ContentSums> {
@@ -75,7 +76,7 @@ impl<'a> ExpectedSums<'a> {
                     tracing::debug!(%error, "a body broke off");
                     return Err(answer!(
                         IncompleteBody,
-                        "the body broke off or its signature is wrong"
+                        "the body is incomplete, or its signature is wrong"
                     ));
                 }
             };
@@ -97,14 +98,14 @@ impl<'a> ExpectedSums<'a> {
 
     fn check(&self, sums: &ContentSums, trailers: Option<&TrailingHeaders>) -> S3Result<()> {
         if self.md5.is_some_and(|sent| sent != sums.md5) {
-            return Err(answer!(BadDigest, "Content-MD5 is not that of the body"));
+            return Err(answer!(BadDigest, "Content-MD5 does not match the body"));
         }
         for kind in &self.kinds {
             let name = header_of(*kind);
             let matches = |all: &HeaderMap| all.get(&name).map(|sent| sent == sums.text(*kind));
             let after = trailers.and_then(|trailers| trailers.read(matches).flatten());
             if matches(self.headers).or(after) != Some(true) {
-                return Err(answer!(BadDigest, "{name} is not that of the body"));
+                return Err(answer!(BadDigest, "{name} does not match the body"));
             }
         }
         Ok(())

@@ -25,6 +25,19 @@ pub struct ReadConditions {
     pub unmodified_since: Option<Timestamp>,
 }
 
+/// Takes the [`ReadConditions`] for the source out of the input of a copy.
+macro_rules! source_conditions {
+    ($input:ident) => {
+        $crate::conditions::ReadConditions {
+            matches: $input.copy_source_if_match,
+            differs: $input.copy_source_if_none_match,
+            modified_since: $input.copy_source_if_modified_since,
+            unmodified_since: $input.copy_source_if_unmodified_since,
+        }
+    };
+}
+pub(crate) use source_conditions;
+
 impl ReadConditions {
     /// Refuses with 412 or 304.
     pub fn check(&self, object: &FoundObject) -> S3Result<()> {

@@ -20,7 +20,7 @@ pub async fn expire_uploads(tree: ObjectTree, keep: Duration) {
         match tree.expire_uploads(before).await {
             Ok(0) => {}
             Ok(files) => tracing::info!(files, "removed uploads that were not completed"),
-            Err(error) => tracing::warn!(%error, "old uploads stay for another hour"),
+            Err(error) => tracing::warn!(%error, "cannot remove old uploads; retrying in an hour"),
         }
         sleep(PAUSE).await;
     }

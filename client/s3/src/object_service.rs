@@ -64,6 +64,8 @@ impl ObjectService {
             trailers: request.trailing_headers,
             added: Mutex::default(),
         };
+        call.check_owner("x-amz-expected-bucket-owner")?;
+        call.check_owner("x-amz-source-expected-bucket-owner")?;
         Ok((call, request.input))
     }
 }
@@ -78,34 +80,26 @@ impl S3Call {
         }
     }
 
-    /// A bucket of the caller. Refuses a caller that expects another owner.
-    pub async fn bucket(&self, name: &str, expected_owner: Option<String>) -> S3Result<ObjectTree> {
-        self.check_owner(expected_owner)?;
+    /// A bucket of the caller.
+    pub async fn bucket(&self, name: &str) -> S3Result<ObjectTree> {
         self.service.bucket(self.key_id.as_deref(), name).await
     }
 
     /// Begins a listing of the current objects in a bucket of the caller.
-    pub async fn list_bucket(
-        &self,
-        name: &str,
-        expected_owner: Option<String>,
-        listing: KeyListing<'_>,
-    ) -> S3Result<KeyWalk> {
-        self.check_owner(expected_owner)?;
+    pub async fn list_bucket(&self, name: &str, listing: KeyListing<'_>) -> S3Result<KeyWalk> {
         let path = self.service.bucket_path(self.key_id.as_deref(), name)?;
         let walk = self.service.tree.list_subtree(&path, listing).await;
         walk.map_err(bucket_error)
     }
 
-    /// An access key owns all buckets that it sees.
-    pub fn check_owner(&self, expected: Option<String>) -> S3Result<()> {
-        if expected.is_none() || expected == self.key_id {
+    /// Refuses a caller that expects another owner. An access key owns all buckets that it sees.
+    fn check_owner(&self, header: &str) -> S3Result<()> {
+        let owner = self.key_id.as_deref().unwrap_or_default();
+        let expected = self.headers.get(header).filter(|id| !id.is_empty());
+        if expected.is_none_or(|id| id == owner) {
             return Ok(());
         }
-        Err(answer!(
-            AccessDenied,
-            "the owner of a bucket is the id of the access key"
-        ))
+        Err(answer!(AccessDenied, "{header} must be the access key id"))
     }
 
     /// The owner of all that the caller sees.
@@ -130,8 +124,8 @@ pub fn object_key(text: &str) -> S3Result<ObjectKey> {
     ObjectKey::new(text).map_err(s3_error)
 }
 
-/// Each operation is a method of [`S3Call`] with the same name, in `operations`. It takes its input
-/// apart without `..`, so that the compiler asks about each field. `request_rules` lists it, too.
+/// Each operation is a method of [`S3Call`] with the same name, in `operations`. `request_rules`
+/// lists it, too, with the parameters and headers that it accepts.
 macro_rules! serve {
     ($($name:ident: $input:ident => $output:ident;)*) => {
         #[async_trait]

@@ -102,6 +102,9 @@ const HEADERS: &str = "acl api-version bucket-object-lock-enabled bypass-governa
     object-ownership request-payer sdk-checksum-algorithm security-token \
     server-side-encryption-bucket-key-enabled source-expected-bucket-owner storage-class tagging \
     tagging-directive trailer user-agent";
+/// The prefix of the only headers that a read must not have: the key of an encrypted object.
+const CUSTOMER_KEY: &str = "x-amz-server-side-encryption-customer-";
+
 /// The elements of the XML documents that the operations look at.
 const ELEMENTS: &str = "AllowedHeader AllowedMethod AllowedOrigin CORSConfiguration CORSRule \
     CreateBucketConfiguration Delete ETag ExposeHeader ID Key LastModifiedTime LocationConstraint \
@@ -133,7 +136,7 @@ pub fn refuse_unknown(operation: &str, query: Option<&str>, headers: &HeaderMap)
     let Some((_, level, own)) = found else {
         return Err(answer!(
             NotImplemented,
-            "this server does not have the operation {operation}"
+            "this server does not support the operation {operation}"
         ));
     };
     let is_unknown = |name: &str, value: &str| {
@@ -152,11 +155,14 @@ pub fn refuse_unknown(operation: &str, query: Option<&str>, headers: &HeaderMap)
             None => !is_own && has(CONDITIONS, name),
         }
     });
+    let mut names = headers.keys().map(|name| name.as_str());
+    let refused_read = names.find(|name| has(CUSTOMER_KEY, name) && !headers[*name].is_empty());
+    let header = header.filter(|_| *level == Write).or(refused_read);
     let parameter = parameter.as_ref().map(|(name, _)| name.as_ref());
-    match parameter.or(header.filter(|_| *level == Write)) {
+    match parameter.or(header) {
         Some(name) => Err(answer!(
             NotImplemented,
-            "this server cannot do what '{name}' asks of {operation}"
+            "this server does not support '{name}' in {operation}"
         )),
         None => Ok(()),
     }
@@ -172,7 +178,7 @@ pub fn refuse_unknown_elements(document: &[u8]) -> S3Result<()> {
     match names.find(|name| !name.is_empty() && !has(ELEMENTS, name)) {
         Some(name) => Err(answer!(
             NotImplemented,
-            "this server cannot do what the element '{name:.64}' asks"
+            "this server does not support the XML element '{name:.64}'"
         )),
         None => Ok(()),
     }
@@ -245,6 +251,47 @@ mod tests {
     }
 
     #[test]
+    fn unsupported_features_are_refused_before_the_operation() {
+        let is_refused = |operation, name: &str| {
+            let header = (format!("x-amz-{name}").parse().unwrap(), 1.into());
+            refuse_unknown(operation, None, &HeaderMap::from_iter([header])).is_err()
+        };
+        let of_changes = [
+            "copy-source-server-side-encryption-customer-algorithm",
+            "copy-source-server-side-encryption-customer-key",
+            "copy-source-server-side-encryption-customer-key-md5",
+            "grant-full-control",
+            "grant-read",
+            "grant-read-acp",
+            "grant-write",
+            "grant-write-acp",
+            "if-match-initiated-time",
+            "mfa",
+            "object-lock-legal-hold",
+            "object-lock-mode",
+            "object-lock-retain-until-date",
+            "server-side-encryption",
+            "server-side-encryption-aws-kms-key-id",
+            "server-side-encryption-context",
+            "website-redirect-location",
+            "write-offset-bytes",
+        ];
+        for (operation, level, _) in OPERATIONS {
+            for part in ["algorithm", "key", "key-md5"] {
+                let name = format!("server-side-encryption-customer-{part}");
+                assert!(is_refused(operation, &name), "{operation} {name}");
+            }
+            for name in of_changes {
+                assert_eq!(
+                    is_refused(operation, name),
+                    level == Write,
+                    "{operation} {name}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn changes_with_unknown_parts_are_refused() {
         assert!(!is_refused("PutObject", "x-id=PutObject", "x-amz-meta-a"));
         assert!(!is_refused("CopyObject", "", "if-none-match"));
@@ -287,7 +334,7 @@ mod tests {
         assert!(!is_taken("") && !is_taken("&x-amz-meta-a=2"));
     }
 
-    fn signed_headers(authorization: &str, (name, value): (&str, &str)) -> HeaderMap {
+    fn signed_headers(authorization: &str, name: &str, value: &str) -> HeaderMap {
         let other = (name.parse().unwrap(), value.parse().unwrap());
         HeaderMap::from_iter([(AUTHORIZATION, authorization.parse().unwrap()), other])
     }
@@ -297,7 +344,7 @@ mod tests {
         let is_taken = |list| {
             let signature =
                 format!("AWS4-HMAC-SHA256 Credential=c, SignedHeaders={list}, Signature=s");
-            refuse_unsigned(None, &signed_headers(&signature, ("x-amz-meta-a", "1"))).is_ok()
+            refuse_unsigned(None, &signed_headers(&signature, "x-amz-meta-a", "1")).is_ok()
         };
         assert!(is_taken("host;x-amz-meta-a") && !is_taken("host"));
     }
@@ -305,7 +352,8 @@ mod tests {
     #[test]
     fn a_signature_of_version_2_expires() {
         let now = OffsetDateTime::UNIX_EPOCH;
-        let is_taken = |date| refuse_outdated(&signed_headers("AWS id:s", date), now).is_ok();
+        let is_taken =
+            |(name, date)| refuse_outdated(&signed_headers("AWS id:s", name, date), now).is_ok();
         assert!(is_taken(("date", "Thu, 01 Jan 1970 00:15:00 GMT")));
         assert!(is_taken(("x-amz-date", "Thu, 01 Jan 1970 01:00:00 +0100")));
         assert!(!is_taken(("date", "Thu, 01 Jan 1970 00:15:01 GMT")));

@@ -40,6 +40,22 @@ pub struct ObjectHeaders {
     pub metadata: Option<Metadata>,
 }
 
+/// Takes the [`ObjectHeaders`] out of the input of an operation that writes an object.
+macro_rules! object_headers {
+    ($input:ident) => {
+        $crate::translate::ObjectHeaders {
+            cache_control: $input.cache_control,
+            content_disposition: $input.content_disposition,
+            content_encoding: $input.content_encoding,
+            content_language: $input.content_language,
+            content_type: $input.content_type,
+            expires: $input.expires,
+            metadata: $input.metadata,
+        }
+    };
+}
+pub(crate) use object_headers;
+
 impl ObjectHeaders {
     /// As the tree keeps them.
     pub fn into_properties(self, tags: ObjectTags) -> ObjectProperties {
@@ -166,7 +182,7 @@ impl KeyEncoding {
         match wanted.as_ref().map(EncodingType::as_str) {
             None | Some("") => Ok(Self::Plain),
             Some(EncodingType::URL) => Ok(Self::Url),
-            Some(_) => Err(s3_error!(InvalidArgument, "the encoding type is 'url'")),
+            Some(_) => Err(s3_error!(InvalidArgument, "encoding-type must be 'url'")),
         }
     }
 
@@ -193,12 +209,7 @@ pub fn token_of(key: &str) -> String {
 pub fn key_of(token: &str) -> S3Result<String> {
     let key = hex_simd::decode_to_vec(token).ok();
     key.and_then(|key| String::from_utf8(key).ok())
-        .ok_or_else(|| {
-            s3_error!(
-                InvalidArgument,
-                "the continuation token is not one of this server"
-            )
-        })
+        .ok_or_else(|| s3_error!(InvalidArgument, "the continuation token is invalid"))
 }
 
 #[cfg(test)]

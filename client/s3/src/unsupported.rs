@@ -2,15 +2,14 @@
 //! object is encrypted.
 
 use s3s::dto::{ObjectCannedACL, StorageClass};
-use s3s::{S3Error, S3Result, s3_error as answer};
+use s3s::{S3Result, s3_error as answer};
 
-/// The answer to a request with a field that its operation only accepts as absent.
-pub fn unsupported() -> S3Error {
-    answer!(
-        NotImplemented,
-        "this server has no encryption, object lock, grants, MFA, redirects, appends, regions \
-         or archives, and the request asks for one of them"
-    )
+/// Refuses a request that asks for a feature which this server lacks.
+pub fn refuse_feature(is_requested: bool, feature: &str) -> S3Result<()> {
+    match is_requested {
+        true => Err(answer!(NotImplemented, "{feature} is not supported")),
+        false => Ok(()),
+    }
 }
 
 /// Accepts the canned access lists that give rights to the owner alone.
@@ -24,13 +23,18 @@ pub fn check_acl(acl: Option<&str>) -> S3Result<()> {
         ) => Ok(()),
         Some(_) => Err(answer!(
             NotImplemented,
-            "this server has no access lists: its file of access keys says who may read"
+            "this server does not support ACLs: its file of access keys defines all permissions"
         )),
     }
 }
 
 /// Accepts what a new object asks for if it is what every object gets.
-pub fn check_storage(acl: Option<ObjectCannedACL>, class: Option<StorageClass>) -> S3Result<()> {
+pub fn check_storage(
+    acl: Option<ObjectCannedACL>,
+    class: Option<StorageClass>,
+    bucket_key: Option<bool>,
+) -> S3Result<()> {
+    refuse_feature(bucket_key == Some(true), "encryption")?;
     check_acl(acl.as_ref().map(ObjectCannedACL::as_str))?;
     match class.as_ref().map(StorageClass::as_str) {
         None | Some(StorageClass::STANDARD) => Ok(()),

@@ -10,85 +10,47 @@ use s3s::s3_error as answer;
 
 use super::get::find_object;
 use crate::object_service::S3Call;
-use crate::unsupported::{check_acl, unsupported};
+use crate::unsupported::{check_acl, refuse_feature};
 
 const ALL_USERS: &str = "http://acs.amazonaws.com/groups/global/AllUsers";
 
 impl S3Call {
     pub async fn get_bucket_acl(&self, input: GetBucketAclInput) -> S3Result<GetBucketAclOutput> {
-        let GetBucketAclInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        self.bucket(&bucket, expected_bucket_owner).await?;
+        self.bucket(&input.bucket).await?;
         Ok(GetBucketAclOutput {
-            grants: Some(self.grants(&bucket)),
+            grants: Some(self.grants(&input.bucket)),
             owner: self.owner(),
         })
     }
 
     pub async fn get_object_acl(&self, input: GetObjectAclInput) -> S3Result<GetObjectAclOutput> {
-        let GetObjectAclInput {
-            bucket,
-            expected_bucket_owner,
-            key,
-            request_payer: _,
-            version_id,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        find_object(&tree, &key, version_id.as_deref()).await?;
+        let tree = self.bucket(&input.bucket).await?;
+        find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         Ok(GetObjectAclOutput {
-            grants: Some(self.grants(&bucket)),
+            grants: Some(self.grants(&input.bucket)),
             owner: self.owner(),
             request_charged: None,
         })
     }
 
     pub async fn put_bucket_acl(&self, input: PutBucketAclInput) -> S3Result<PutBucketAclOutput> {
-        let PutBucketAclInput {
-            acl,
-            access_control_policy: None,
-            bucket,
-            checksum_algorithm: _,
-            content_md5: _,
-            expected_bucket_owner,
-            grant_full_control: None,
-            grant_read: None,
-            grant_read_acp: None,
-            grant_write: None,
-            grant_write_acp: None,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        self.bucket(&bucket, expected_bucket_owner).await?;
-        self.check_unchanged(&bucket, acl.as_ref().map(BucketCannedACL::as_str))?;
+        refuse_feature(input.access_control_policy.is_some(), "an ACL document")?;
+        self.bucket(&input.bucket).await?;
+        self.check_unchanged(
+            &input.bucket,
+            input.acl.as_ref().map(BucketCannedACL::as_str),
+        )?;
         Ok(PutBucketAclOutput::default())
     }
 
     pub async fn put_object_acl(&self, input: PutObjectAclInput) -> S3Result<PutObjectAclOutput> {
-        let PutObjectAclInput {
-            acl,
-            access_control_policy: None,
-            bucket,
-            checksum_algorithm: _,
-            content_md5: _,
-            expected_bucket_owner,
-            grant_full_control: None,
-            grant_read: None,
-            grant_read_acp: None,
-            grant_write: None,
-            grant_write_acp: None,
-            key,
-            request_payer: _,
-            version_id,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        find_object(&tree, &key, version_id.as_deref()).await?;
-        self.check_unchanged(&bucket, acl.as_ref().map(ObjectCannedACL::as_str))?;
+        refuse_feature(input.access_control_policy.is_some(), "an ACL document")?;
+        let tree = self.bucket(&input.bucket).await?;
+        find_object(&tree, &input.key, input.version_id.as_deref()).await?;
+        self.check_unchanged(
+            &input.bucket,
+            input.acl.as_ref().map(ObjectCannedACL::as_str),
+        )?;
         Ok(PutObjectAclOutput::default())
     }
 

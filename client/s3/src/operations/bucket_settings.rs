@@ -2,12 +2,12 @@
 
 use eggs_object_store::{ObjectTags, Versioning, VersioningChange};
 use s3s::dto::{
-    BucketVersioningStatus, CORSConfiguration, DeleteBucketCorsInput, DeleteBucketCorsOutput,
+    BucketVersioningStatus, DeleteBucketCorsInput, DeleteBucketCorsOutput,
     DeleteBucketTaggingInput, DeleteBucketTaggingOutput, GetBucketCorsInput, GetBucketCorsOutput,
     GetBucketTaggingInput, GetBucketTaggingOutput, GetBucketVersioningInput,
     GetBucketVersioningOutput, MFADelete, PutBucketCorsInput, PutBucketCorsOutput,
     PutBucketTaggingInput, PutBucketTaggingOutput, PutBucketVersioningInput,
-    PutBucketVersioningOutput, Tagging, VersioningConfiguration,
+    PutBucketVersioningOutput, VersioningConfiguration,
 };
 use s3s::{S3Result, s3_error as answer};
 
@@ -15,7 +15,7 @@ use super::tags::{checked_tags, tag_set};
 use crate::cors::{CORS_SETTING, CorsRule, checked_rules};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::unsupported::unsupported;
+use crate::unsupported::refuse_feature;
 
 const TAGS_SETTING: &str = "tags";
 /// Most tags of a bucket, as in S3.
@@ -26,11 +26,7 @@ impl S3Call {
         &self,
         input: GetBucketVersioningInput,
     ) -> S3Result<GetBucketVersioningOutput> {
-        let GetBucketVersioningInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         let status = match tree.versioning() {
             Versioning::Off => None,
             Versioning::Enabled { .. } => Some(BucketVersioningStatus::ENABLED),
@@ -46,28 +42,17 @@ impl S3Call {
         &self,
         input: PutBucketVersioningInput,
     ) -> S3Result<PutBucketVersioningOutput> {
-        let PutBucketVersioningInput {
-            bucket,
-            checksum_algorithm: _,
-            content_md5: _,
-            expected_bucket_owner,
-            mfa: None,
-            versioning_configuration: VersioningConfiguration { mfa_delete, status },
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        if mfa_delete.is_some_and(|wanted| wanted.as_str() != MFADelete::DISABLED) {
-            return Err(unsupported());
-        }
+        let VersioningConfiguration { mfa_delete, status } = input.versioning_configuration;
+        let wants_mfa = mfa_delete.is_some_and(|wanted| wanted.as_str() != MFADelete::DISABLED);
+        refuse_feature(wants_mfa, "MFA delete")?;
         let change = match status.as_ref().map(BucketVersioningStatus::as_str) {
             Some(BucketVersioningStatus::ENABLED) => VersioningChange::Enable,
             Some(BucketVersioningStatus::SUSPENDED) => VersioningChange::Suspend,
             Some(_) | None => {
-                return Err(answer!(MalformedXML, "the status is Enabled or Suspended"));
+                return Err(answer!(MalformedXML, "Status must be Enabled or Suspended"));
             }
         };
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         tree.change_versioning(change).await.map_err(s3_error)?;
         Ok(PutBucketVersioningOutput::default())
     }
@@ -76,11 +61,7 @@ impl S3Call {
         &self,
         input: GetBucketTaggingInput,
     ) -> S3Result<GetBucketTaggingOutput> {
-        let GetBucketTaggingInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         let tags: Option<ObjectTags> = tree.setting(TAGS_SETTING).await.map_err(s3_error)?;
         let tags = tags.ok_or_else(|| answer!(NoSuchTagSet, "the bucket has no tags"))?;
         let tag_set = tag_set(tags);
@@ -91,44 +72,28 @@ impl S3Call {
         &self,
         input: PutBucketTaggingInput,
     ) -> S3Result<PutBucketTaggingOutput> {
-        let PutBucketTaggingInput {
-            bucket,
-            checksum_algorithm: _,
-            content_md5: _,
-            expected_bucket_owner,
-            tagging: Tagging { tag_set },
-        } = input;
-        let tags = checked_tags(tag_set, TAGS_MAX)?;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tags = checked_tags(input.tagging.tag_set, TAGS_MAX)?;
+        let tree = self.bucket(&input.bucket).await?;
         let set = tree.set_setting(TAGS_SETTING, Some(&tags)).await;
-        set.map(|()| PutBucketTaggingOutput::default())
-            .map_err(s3_error)
+        set.map_err(s3_error)?;
+        Ok(PutBucketTaggingOutput::default())
     }
 
     pub async fn delete_bucket_tagging(
         &self,
         input: DeleteBucketTaggingInput,
     ) -> S3Result<DeleteBucketTaggingOutput> {
-        let DeleteBucketTaggingInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         let removed = tree.set_setting(TAGS_SETTING, None::<&()>).await;
-        removed
-            .map(|()| DeleteBucketTaggingOutput::default())
-            .map_err(s3_error)
+        removed.map_err(s3_error)?;
+        Ok(DeleteBucketTaggingOutput::default())
     }
 
     pub async fn get_bucket_cors(
         &self,
         input: GetBucketCorsInput,
     ) -> S3Result<GetBucketCorsOutput> {
-        let GetBucketCorsInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         let rules: Option<Vec<CorsRule>> = tree.setting(CORS_SETTING).await.map_err(s3_error)?;
         let rules = rules.ok_or_else(|| answer!(NoSuchCORSConfiguration))?;
         Ok(GetBucketCorsOutput {
@@ -140,32 +105,20 @@ impl S3Call {
         &self,
         input: PutBucketCorsInput,
     ) -> S3Result<PutBucketCorsOutput> {
-        let PutBucketCorsInput {
-            bucket,
-            cors_configuration: CORSConfiguration { cors_rules },
-            checksum_algorithm: _,
-            content_md5: _,
-            expected_bucket_owner,
-        } = input;
-        let rules = checked_rules(cors_rules)?;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let rules = checked_rules(input.cors_configuration.cors_rules)?;
+        let tree = self.bucket(&input.bucket).await?;
         let set = tree.set_setting(CORS_SETTING, Some(&rules)).await;
-        set.map(|()| PutBucketCorsOutput::default())
-            .map_err(s3_error)
+        set.map_err(s3_error)?;
+        Ok(PutBucketCorsOutput::default())
     }
 
     pub async fn delete_bucket_cors(
         &self,
         input: DeleteBucketCorsInput,
     ) -> S3Result<DeleteBucketCorsOutput> {
-        let DeleteBucketCorsInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         let removed = tree.set_setting(CORS_SETTING, None::<&()>).await;
-        removed
-            .map(|()| DeleteBucketCorsOutput::default())
-            .map_err(s3_error)
+        removed.map_err(s3_error)?;
+        Ok(DeleteBucketCorsOutput::default())
     }
 }

@@ -12,7 +12,7 @@ use s3s::{S3Result, s3_error as answer};
 use crate::object_service::S3Call;
 use crate::s3_errors::{bucket_error, s3_error};
 use crate::translate::{key_of, timestamp, token_of};
-use crate::unsupported::{check_acl, unsupported};
+use crate::unsupported::{check_acl, refuse_feature};
 
 /// The setting of a bucket that has the region which its maker has named. It is only a label.
 const LOCATION: &str = "location";
@@ -20,22 +20,14 @@ const LOCATION: &str = "location";
 impl S3Call {
     /// Directories whose names no bucket may have are left out.
     pub async fn list_buckets(&self, input: ListBucketsInput) -> S3Result<ListBucketsOutput> {
-        let ListBucketsInput {
-            bucket_region: None,
-            continuation_token,
-            max_buckets,
-            prefix,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let max = match max_buckets.map(usize::try_from) {
+        refuse_feature(input.bucket_region.is_some(), "bucket-region")?;
+        let max = match input.max_buckets.map(usize::try_from) {
             None => usize::MAX,
             Some(Ok(max @ 1..)) => max,
             Some(_) => return Err(answer!(InvalidArgument, "max-buckets is below 1")),
         };
-        let after = key_of(continuation_token.as_deref().unwrap_or_default())?;
-        let begin = prefix.as_deref().unwrap_or_default();
+        let after = key_of(input.continuation_token.as_deref().unwrap_or_default())?;
+        let begin = input.prefix.as_deref().unwrap_or_default();
         let mut found = self.buckets().await?.subtrees().await.map_err(s3_error)?;
         found.retain(|(name, _)| {
             check_bucket_name(name) && name.starts_with(begin) && *name > after
@@ -53,39 +45,24 @@ impl S3Call {
             buckets: Some(buckets.collect()),
             continuation_token,
             owner: self.owner(),
-            prefix,
+            prefix: input.prefix,
         })
     }
 
     pub async fn create_bucket(&self, input: CreateBucketInput) -> S3Result<CreateBucketOutput> {
-        let CreateBucketInput {
-            acl,
-            bucket,
-            create_bucket_configuration: configuration,
-            grant_full_control: None,
-            grant_read: None,
-            grant_read_acp: None,
-            grant_write: None,
-            grant_write_acp: None,
-            object_lock_enabled_for_bucket: None | Some(false),
-            object_ownership: _, // a bucket and its objects always have the same owner
-        } = input
-        else {
-            return Err(unsupported());
-        };
+        let wants_lock = input.object_lock_enabled_for_bucket == Some(true);
+        refuse_feature(wants_lock, "object lock")?;
         let CreateBucketConfiguration {
-            bucket: None,
-            location: None,
+            bucket,
+            location,
             location_constraint,
-        } = configuration.unwrap_or_default()
-        else {
-            return Err(unsupported());
-        };
-        check_acl(acl.as_ref().map(BucketCannedACL::as_str))?;
+        } = input.create_bucket_configuration.unwrap_or_default();
+        refuse_feature(bucket.is_some() || location.is_some(), "a directory bucket")?;
+        check_acl(input.acl.as_ref().map(BucketCannedACL::as_str))?;
         let region = location_constraint.map(|region| region.as_str().to_owned());
         let region = region.filter(|region| !matches!(region.as_str(), "" | "us-east-1"));
         let tree = self.buckets().await?;
-        let name = ObjectKey::new(&bucket).map_err(bucket_error)?;
+        let name = ObjectKey::new(&input.bucket).map_err(bucket_error)?;
         match tree.make_subtree(&name).await {
             // In its default region, S3 lets the owner make a bucket again.
             Err(ObjectError::Exists { .. }) if region.is_none() => {}
@@ -105,23 +82,14 @@ impl S3Call {
     }
 
     pub async fn delete_bucket(&self, input: DeleteBucketInput) -> S3Result<DeleteBucketOutput> {
-        let DeleteBucketInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        self.check_owner(expected_bucket_owner)?;
-        let name = ObjectKey::new(&bucket).map_err(bucket_error)?;
+        let name = ObjectKey::new(&input.bucket).map_err(bucket_error)?;
         let removed = self.buckets().await?.remove_subtree(&name).await;
         removed.map_err(bucket_error)?;
         Ok(DeleteBucketOutput::default())
     }
 
     pub async fn head_bucket(&self, input: HeadBucketInput) -> S3Result<HeadBucketOutput> {
-        let HeadBucketInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        self.bucket(&bucket, expected_bucket_owner).await?;
+        self.bucket(&input.bucket).await?;
         Ok(HeadBucketOutput::default())
     }
 
@@ -130,11 +98,7 @@ impl S3Call {
         &self,
         input: GetBucketLocationInput,
     ) -> S3Result<GetBucketLocationOutput> {
-        let GetBucketLocationInput {
-            bucket,
-            expected_bucket_owner,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         let region: Option<String> = tree.setting(LOCATION).await.map_err(s3_error)?;
         Ok(GetBucketLocationOutput {
             location_constraint: region.map(Into::into),

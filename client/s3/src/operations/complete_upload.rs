@@ -26,7 +26,6 @@ use crate::conditions::WriteConditions;
 use crate::object_service::{S3Call, object_key};
 use crate::s3_errors::s3_error;
 use crate::translate::{e_tag, new_version_id, size};
-use crate::unsupported::unsupported;
 
 /// After this time a client that waits for an object to be put together is told that it comes: most
 /// give up after a minute of silence. What goes wrong later they learn from the body.
@@ -52,44 +51,37 @@ struct WantedObject {
     conditions: WriteConditions,
 }
 
+/// The [`SentChecksums`] of a request, or of one of its parts.
+macro_rules! sent_checksums {
+    ($sent:ident) => {
+        [
+            $sent.checksum_crc32,
+            $sent.checksum_crc32c,
+            $sent.checksum_crc64nvme,
+            $sent.checksum_sha1,
+            $sent.checksum_sha256,
+        ]
+    };
+}
+
 impl S3Call {
     pub async fn complete_multipart_upload(
         &self,
         input: CompleteMultipartUploadInput,
     ) -> S3Result<CompleteMultipartUploadOutput> {
-        let CompleteMultipartUploadInput {
-            bucket,
-            checksum_crc32: crc32,
-            checksum_crc32c: crc32c,
-            checksum_crc64nvme: crc64,
-            checksum_sha1: sha1,
-            checksum_sha256: sha256,
-            checksum_type,
-            expected_bucket_owner,
-            if_match: matches,
-            if_none_match: differs,
-            key,
-            mpu_object_size: size,
-            multipart_upload,
-            request_payer: _,
-            sse_customer_algorithm: None,
-            sse_customer_key: None,
-            sse_customer_key_md5: None,
-            upload_id: id,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let CompletedMultipartUpload { parts } = multipart_upload.unwrap_or_default();
+        let CompletedMultipartUpload { parts } = input.multipart_upload.unwrap_or_default();
         let wanted = WantedObject {
-            tree: self.bucket(&bucket, expected_bucket_owner).await?,
-            key: object_key(&key)?,
-            id: upload_id(&id)?,
+            tree: self.bucket(&input.bucket).await?,
+            key: object_key(&input.key)?,
+            id: upload_id(&input.upload_id)?,
             parts: named_parts(parts.unwrap_or_default())?,
-            checksums: [crc32, crc32c, crc64, sha1, sha256],
-            checksum_type,
-            size,
-            conditions: WriteConditions { matches, differs },
+            checksums: sent_checksums!(input),
+            checksum_type: input.checksum_type,
+            size: input.mpu_object_size,
+            conditions: WriteConditions {
+                matches: input.if_match,
+                differs: input.if_none_match,
+            },
         };
         let completion = async move {
             let object = wanted.complete().await?;
@@ -97,10 +89,10 @@ impl S3Call {
             Ok(with_checksum!(
                 sums,
                 CompleteMultipartUploadOutput {
-                    location: Some(format!("/{bucket}/{key}")),
-                    bucket: Some(bucket),
+                    location: Some(format!("/{}/{}", input.bucket, input.key)),
+                    bucket: Some(input.bucket),
                     checksum_type: sums.checksum_type,
-                    key: Some(key),
+                    key: Some(input.key),
                     e_tag: Some(e_tag(&object)),
                     version_id: new_version_id(&wanted.tree, &object),
                     ..CompleteMultipartUploadOutput::default()
@@ -161,7 +153,7 @@ impl WantedObject {
             let missing = || answer!(InvalidPart, "part {number} was not uploaded");
             let file = stored.remove(number).ok_or_else(missing)?;
             let kind = method.map(|method| method.kind);
-            parts.push(self.check_part(&file, (*number, named), kind).await?);
+            parts.push(self.check_part(&file, *number, named, kind).await?);
             files.push(file);
         }
         if parts
@@ -172,7 +164,7 @@ impl WantedObject {
         {
             return Err(answer!(
                 EntityTooSmall,
-                "each part but the last has at least 5 MiB"
+                "each part but the last must have at least 5 MiB"
             ));
         }
         let digest = ObjectDigest {
@@ -214,7 +206,8 @@ impl WantedObject {
     async fn check_part(
         &self,
         file: &FoundObject,
-        (number, named): (u32, &NamedPart),
+        number: u32,
+        named: &NamedPart,
         kind: Option<ChecksumKind>,
     ) -> S3Result<PartSummary> {
         let size = file.version.size;
@@ -259,7 +252,7 @@ impl WantedObject {
                 own.method.kind == kind && value.is_ok_and(|sent| sent == own.value)
             }) {
                 let name = name_of(kind);
-                return Err(answer!(BadDigest, "{name} is not that of the parts"));
+                return Err(answer!(BadDigest, "{name} does not match the parts"));
             }
         }
         Ok(())
@@ -274,25 +267,18 @@ fn each_sent(all: &SentChecksums) -> impl Iterator<Item = (ChecksumKind, &str)> 
 /// The parts must be in order. Of a part that the client has sent twice, the later entry counts.
 fn named_parts(named: Vec<CompletedPart>) -> S3Result<BTreeMap<u32, NamedPart>> {
     if named.is_empty() {
-        return Err(answer!(MalformedXML, "an upload has at least one part"));
+        return Err(answer!(MalformedXML, "an upload needs at least one part"));
     }
     if !named.is_sorted_by_key(|part| part.part_number) {
         return Err(answer!(InvalidPartOrder));
     }
     let parts = named.into_iter().map(|part| {
-        let CompletedPart {
-            checksum_crc32: crc32,
-            checksum_crc32c: crc32c,
-            checksum_crc64nvme: crc64,
-            checksum_sha1: sha1,
-            checksum_sha256: sha256,
-            e_tag,
-            part_number,
-        } = part;
-        let md5 = e_tag.and_then(|e_tag| decode_to_vec(e_tag.value()).ok());
+        let md5 = part
+            .e_tag
+            .and_then(|e_tag| decode_to_vec(e_tag.value()).ok());
         let md5 = md5.ok_or_else(|| answer!(InvalidPart, "the ETag of a part is no MD5 sum"))?;
-        let checksums = [crc32, crc32c, crc64, sha1, sha256];
-        let number = number(part_number.unwrap_or_default())?;
+        let checksums = sent_checksums!(part);
+        let number = number(part.part_number.unwrap_or_default())?;
         Ok((number, NamedPart { md5, checksums }))
     });
     parts.collect()

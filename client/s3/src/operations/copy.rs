@@ -10,11 +10,11 @@ use s3s::{S3Result, s3_error as answer};
 use super::get::find_content;
 use super::tags::tags_of_header;
 use crate::checksums::{digest_of, kind_of, shown_of, stored, with_checksum};
-use crate::conditions::{ReadConditions, WriteConditions};
+use crate::conditions::{ReadConditions, WriteConditions, source_conditions};
 use crate::object_service::{S3Call, object_key};
 use crate::s3_errors::s3_error;
-use crate::translate::{ObjectHeaders, e_tag, last_modified, new_version_id, version_id};
-use crate::unsupported::{check_storage, unsupported};
+use crate::translate::{e_tag, last_modified, new_version_id, object_headers, version_id};
+use crate::unsupported::check_storage;
 
 /// The object that a request copies from.
 pub(super) struct CopyOriginal {
@@ -25,84 +25,35 @@ pub(super) struct CopyOriginal {
 
 impl S3Call {
     pub async fn copy_object(&self, input: CopyObjectInput) -> S3Result<CopyObjectOutput> {
-        let CopyObjectInput {
-            acl,
-            bucket,
-            bucket_key_enabled: None | Some(false),
-            cache_control,
-            checksum_algorithm,
-            content_disposition,
-            content_encoding,
-            content_language,
-            content_type,
-            copy_source,
-            copy_source_if_match: matches,
-            copy_source_if_modified_since: modified_since,
-            copy_source_if_none_match: differs,
-            copy_source_if_unmodified_since: unmodified_since,
-            copy_source_sse_customer_algorithm: None,
-            copy_source_sse_customer_key: None,
-            copy_source_sse_customer_key_md5: None,
-            expected_bucket_owner,
-            expected_source_bucket_owner,
-            expires,
-            grant_full_control: None,
-            grant_read: None,
-            grant_read_acp: None,
-            grant_write_acp: None,
-            key,
-            metadata,
-            metadata_directive,
-            object_lock_legal_hold_status: None,
-            object_lock_mode: None,
-            object_lock_retain_until_date: None,
-            request_payer: _,
-            sse_customer_algorithm: None,
-            sse_customer_key: None,
-            sse_customer_key_md5: None,
-            ssekms_encryption_context: None,
-            ssekms_key_id: None,
-            server_side_encryption: None,
-            storage_class,
-            tagging,
-            tagging_directive,
-            website_redirect_location: None,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let has_new_headers = replaces(metadata_directive.as_ref().map(MetadataDirective::as_str))?;
-        let has_new_tags = replaces(tagging_directive.as_ref().map(TaggingDirective::as_str))?;
-        let kind = kind_of(checksum_algorithm)?;
-        if !(has_new_headers || has_new_tags || kind.is_some() || storage_class.is_some()) {
-            refuse_copy_onto_itself(&copy_source, (&bucket, &key))?;
+        let has_new_headers = replaces(
+            input
+                .metadata_directive
+                .as_ref()
+                .map(MetadataDirective::as_str),
+        )?;
+        let has_new_tags = replaces(
+            input
+                .tagging_directive
+                .as_ref()
+                .map(TaggingDirective::as_str),
+        )?;
+        let kind = kind_of(input.checksum_algorithm.clone())?;
+        if !(has_new_headers || has_new_tags || kind.is_some() || input.storage_class.is_some()) {
+            refuse_copy_onto_itself(&input)?;
         }
-        check_storage(acl, storage_class)?;
-        let conditions = ReadConditions {
-            matches,
-            differs,
-            modified_since,
-            unmodified_since,
-        };
-        let from = self.original(copy_source, expected_source_bucket_owner, conditions);
+        check_storage(input.acl, input.storage_class, input.bucket_key_enabled)?;
+        let conditions = source_conditions!(input);
+        let from = self.original(input.copy_source, conditions);
         let mut from = from.await?;
         if has_new_tags {
-            from.properties.tags = tags_of_header(tagging)?;
+            from.properties.tags = tags_of_header(input.tagging)?;
         }
         if has_new_headers {
-            let headers = ObjectHeaders {
-                cache_control,
-                content_disposition,
-                content_encoding,
-                content_language,
-                content_type,
-                expires,
-                metadata,
-            };
+            let headers = object_headers!(input);
             from.properties = headers.into_properties(from.properties.tags);
         }
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let object = self.write_copy(&from, (&tree, &key), kind).await?;
+        let tree = self.bucket(&input.bucket).await?;
+        let object = self.write_copy(&from, &tree, &input.key, kind).await?;
         let sums = shown_of(&object);
         let result = with_checksum!(
             sums,
@@ -125,7 +76,8 @@ impl S3Call {
     async fn write_copy(
         &self,
         from: &CopyOriginal,
-        (tree, key): (&ObjectTree, &str),
+        tree: &ObjectTree,
+        key: &str,
         kind: Option<eggs_object_store::ChecksumKind>,
     ) -> S3Result<FoundObject> {
         // The input of s3s lacks these two.
@@ -159,7 +111,6 @@ impl S3Call {
     pub(super) async fn original(
         &self,
         source: CopySource,
-        expected_owner: Option<String>,
         conditions: ReadConditions,
     ) -> S3Result<CopyOriginal> {
         let CopySource::Bucket {
@@ -168,9 +119,9 @@ impl S3Call {
             version_id,
         } = source
         else {
-            return Err(answer!(NotImplemented, "there are no access points"));
+            return Err(answer!(NotImplemented, "access points are not supported"));
         };
-        let tree = self.bucket(&bucket, expected_owner).await?;
+        let tree = self.bucket(&bucket).await?;
         let (object, properties) = find_content(&tree, &key, version_id.as_deref()).await?;
         conditions.check_source(&object)?;
         Ok(CopyOriginal {
@@ -186,17 +137,20 @@ fn replaces(directive: Option<&str>) -> S3Result<bool> {
     match directive {
         None | Some(MetadataDirective::COPY) => Ok(false),
         Some(MetadataDirective::REPLACE) => Ok(true),
-        Some(_) => Err(answer!(InvalidArgument, "a directive is COPY or REPLACE")),
+        Some(_) => Err(answer!(
+            InvalidArgument,
+            "directive must be COPY or REPLACE"
+        )),
     }
 }
 
-fn refuse_copy_onto_itself(source: &CopySource, target: (&str, &str)) -> S3Result<()> {
+fn refuse_copy_onto_itself(input: &CopyObjectInput) -> S3Result<()> {
     if let CopySource::Bucket {
         bucket,
         key,
         version_id: None,
-    } = source
-        && (&**bucket, &**key) == target
+    } = &input.copy_source
+        && (**bucket == input.bucket && **key == input.key)
     {
         return Err(answer!(
             InvalidRequest,

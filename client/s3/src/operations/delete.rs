@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use eggs_object_store::{KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId, Versioning};
 use futures::stream::{self, StreamExt as _};
 use s3s::dto::{
-    Delete, DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput,
-    DeletedObject, ETagCondition, Error, ObjectIdentifier,
+    DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject,
+    ETagCondition, Error, ObjectIdentifier,
 };
 use s3s::{S3Result, s3_error as answer};
 
@@ -14,7 +14,6 @@ use super::get::parse_version;
 use crate::conditions::{DeleteConditions, RACES_MAX, conflict, described, failed};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
-use crate::unsupported::unsupported;
 
 /// Most objects of one request, as in S3.
 const OBJECTS_MAX: usize = 1000;
@@ -23,55 +22,28 @@ const IN_FLIGHT: usize = 16;
 
 impl S3Call {
     pub async fn delete_object(&self, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
-        let DeleteObjectInput {
-            bucket,
-            bypass_governance_retention: _,
-            expected_bucket_owner,
-            if_match: matches,
-            if_match_last_modified_time: modified,
-            if_match_size: size,
-            key,
-            mfa: None,
-            request_payer: _,
-            version_id,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
+        let tree = self.bucket(&input.bucket).await?;
         let conditions = DeleteConditions {
-            matches,
-            modified,
-            size,
+            matches: input.if_match,
+            modified: input.if_match_last_modified_time,
+            size: input.if_match_size,
         };
-        let marker = delete(&tree, &key, version_id.as_deref(), &conditions).await?;
+        let marker = delete(&tree, &input.key, input.version_id.as_deref(), &conditions).await?;
         Ok(DeleteObjectOutput {
             delete_marker: marker.map(|_| true),
-            version_id: version_id.or(marker.map(|id| id.to_string())),
+            version_id: input.version_id.or(marker.map(|id| id.to_string())),
             request_charged: None,
         })
     }
 
     pub async fn delete_objects(&self, input: DeleteObjectsInput) -> S3Result<DeleteObjectsOutput> {
-        let DeleteObjectsInput {
-            bucket,
-            bypass_governance_retention: _,
-            checksum_algorithm: _,
-            delete: Delete { objects, quiet },
-            expected_bucket_owner,
-            mfa: None,
-            request_payer: _,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        if objects.len() > OBJECTS_MAX {
+        let tree = self.bucket(&input.bucket).await?;
+        if input.delete.objects.len() > OBJECTS_MAX {
             return Err(answer!(MalformedXML, "more than 1000 objects"));
         }
         // The versions of one key go one after the other.
         let mut keys: BTreeMap<String, Vec<_>> = BTreeMap::new();
-        for (at, object) in objects.into_iter().enumerate() {
+        for (at, object) in input.delete.objects.into_iter().enumerate() {
             keys.entry(object.key.clone())
                 .or_default()
                 .push((at, object));
@@ -94,7 +66,7 @@ impl S3Call {
             }
         }
         Ok(DeleteObjectsOutput {
-            deleted: (quiet != Some(true)).then_some(deleted),
+            deleted: (input.delete.quiet != Some(true)).then_some(deleted),
             errors: Some(errors),
             request_charged: None,
         })

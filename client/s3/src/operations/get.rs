@@ -19,7 +19,6 @@ use crate::conditions::ReadConditions;
 use crate::object_service::S3Call;
 use crate::s3_errors::{ErrorDetails as _, s3_error};
 use crate::translate::{ObjectHeaders, e_tag, http_date, last_modified, size, version_id};
-use crate::unsupported::unsupported;
 
 const DELETE_MARKER: HeaderName = HeaderName::from_static("x-amz-delete-marker");
 const TAG_COUNT: HeaderName = HeaderName::from_static("x-amz-tagging-count");
@@ -39,61 +38,40 @@ struct SelectedBytes {
 macro_rules! read_operation {
     ($name:ident, $input:ident, $output:ident) => {
         async fn $name(&self, input: $input) -> S3Result<(FoundBytes, $output)> {
-            let $input {
-                bucket,
-                checksum_mode,
-                expected_bucket_owner,
-                if_match: matches,
-                if_modified_since: modified_since,
-                if_none_match: differs,
-                if_unmodified_since: unmodified_since,
-                key,
-                part_number,
-                range,
-                request_payer: _,
-                response_cache_control,
-                response_content_disposition,
-                response_content_encoding,
-                response_content_language,
-                response_content_type,
-                response_expires,
-                sse_customer_algorithm: None,
-                sse_customer_key: None,
-                sse_customer_key_md5: None,
-                version_id: version,
-            } = input
-            else {
-                return Err(unsupported());
-            };
-            let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-            let (object, properties) = find_content(&tree, &key, version.as_deref()).await?;
+            let tree = self.bucket(&input.bucket).await?;
+            let (object, properties) =
+                find_content(&tree, &input.key, input.version_id.as_deref()).await?;
             let conditions = ReadConditions {
-                matches,
-                differs,
-                modified_since,
-                unmodified_since,
+                matches: input.if_match,
+                differs: input.if_none_match,
+                modified_since: input.if_modified_since,
+                unmodified_since: input.if_unmodified_since,
             };
             conditions.check(&object)?;
-            let range = range.filter(|_| self.is_range_current(&object));
-            let selected = select(&tree, &object, range, part_number).await?;
+            let range = input.range.filter(|_| self.is_range_current(&object));
+            let selected = select(&tree, &object, range, input.part_number).await?;
             let content_range = selected.content_range(&object);
-            let sums = checksum_mode.map(|_| selected.checksum).unwrap_or_default();
+            let sums = input
+                .checksum_mode
+                .map(|_| selected.checksum)
+                .unwrap_or_default();
             let headers = ObjectHeaders::of(&properties);
             let output = with_checksum!(
                 sums,
                 $output {
                     accept_ranges: Some("bytes".to_owned()),
-                    cache_control: response_cache_control.or(headers.cache_control),
+                    cache_control: input.response_cache_control.or(headers.cache_control),
                     checksum_type: sums.checksum_type,
-                    content_disposition: response_content_disposition
+                    content_disposition: input
+                        .response_content_disposition
                         .or(headers.content_disposition),
-                    content_encoding: response_content_encoding.or(headers.content_encoding),
-                    content_language: response_content_language.or(headers.content_language),
+                    content_encoding: input.response_content_encoding.or(headers.content_encoding),
+                    content_language: input.response_content_language.or(headers.content_language),
                     content_length: Some(size(selected.range.end - selected.range.start)),
                     content_range,
-                    content_type: response_content_type.or(headers.content_type),
+                    content_type: input.response_content_type.or(headers.content_type),
                     e_tag: Some(e_tag(&object)),
-                    expires: response_expires.or(headers.expires),
+                    expires: input.response_expires.or(headers.expires),
                     last_modified: Some(last_modified(&object)),
                     metadata: headers.metadata,
                     parts_count: selected.parts,
@@ -200,7 +178,7 @@ pub(super) async fn find_content(
 
 pub(super) fn parse_version(text: &str) -> S3Result<VersionId> {
     let parsed = text.parse();
-    parsed.map_err(|_| answer!(InvalidArgument, "this server has no such version ids"))
+    parsed.map_err(|_| answer!(InvalidArgument, "the version id is malformed"))
 }
 
 /// The answer for a key without an object. It names the delete marker, if there is one.
@@ -270,10 +248,7 @@ async fn select_part(
     whole: SelectedBytes,
 ) -> S3Result<SelectedBytes> {
     let Ok(at @ 0..10_000) = usize::try_from(number.saturating_sub(1)) else {
-        return Err(answer!(
-            InvalidArgument,
-            "parts have numbers from 1 to 10000"
-        ));
+        return Err(answer!(InvalidArgument, "part number must be 1 to 10000"));
     };
     let parts = tree.parts_of(object).await.map_err(s3_error)?;
     let Some(part) = parts.get(at) else {

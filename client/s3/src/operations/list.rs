@@ -26,25 +26,20 @@ struct ListedPage {
 
 impl S3Call {
     pub async fn list_objects(&self, input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
-        let ListObjectsInput {
-            bucket,
-            delimiter,
-            encoding_type,
-            expected_bucket_owner,
-            marker,
-            max_keys,
-            optional_object_attributes: _, // only archived objects have a restore status
-            prefix,
-            request_payer: _,
-        } = input;
-        let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
-        let (prefix, marker) = (prefix.unwrap_or_default(), marker.unwrap_or_default());
-        let delimiter = delimiter.filter(|text| !text.is_empty());
+        let (max, encoding) = (
+            page_size(input.max_keys)?,
+            KeyEncoding::of(&input.encoding_type)?,
+        );
+        let (prefix, marker) = (
+            input.prefix.unwrap_or_default(),
+            input.marker.unwrap_or_default(),
+        );
+        let delimiter = input.delimiter.filter(|text| !text.is_empty());
         let listing = listing_of(&prefix, &marker, &delimiter, max);
-        let walk = self.list_bucket(&bucket, expected_bucket_owner, listing);
+        let walk = self.list_bucket(&input.bucket, listing);
         let page = read_page(walk.await?, max, encoding, self.owner()).await?;
         Ok(ListObjectsOutput {
-            name: Some(bucket),
+            name: Some(input.bucket),
             // Clients do not decode the prefix of this version of the request.
             prefix: Some(prefix),
             marker: Some(encoding.apply(marker)),
@@ -54,7 +49,7 @@ impl S3Call {
             common_prefixes: Some(page.prefixes),
             delimiter: encoding.map(delimiter),
             next_marker: encoding.map(page.last),
-            encoding_type,
+            encoding_type: input.encoding_type,
             request_charged: None,
         })
     }
@@ -63,43 +58,33 @@ impl S3Call {
         &self,
         input: ListObjectsV2Input,
     ) -> S3Result<ListObjectsV2Output> {
-        let ListObjectsV2Input {
-            bucket,
-            continuation_token,
-            delimiter,
-            encoding_type,
-            expected_bucket_owner,
-            fetch_owner,
-            max_keys,
-            optional_object_attributes: _, // only archived objects have a restore status
-            prefix,
-            request_payer: _,
-            start_after,
-        } = input;
-        let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
-        let after = match continuation_token.as_deref() {
-            None | Some("") => start_after.clone().unwrap_or_default(),
+        let (max, encoding) = (
+            page_size(input.max_keys)?,
+            KeyEncoding::of(&input.encoding_type)?,
+        );
+        let after = match input.continuation_token.as_deref() {
+            None | Some("") => input.start_after.clone().unwrap_or_default(),
             Some(token) => key_of(token)?,
         };
-        let prefix = prefix.unwrap_or_default();
-        let delimiter = delimiter.filter(|text| !text.is_empty());
-        let owner = self.owner().filter(|_| fetch_owner == Some(true));
+        let prefix = input.prefix.unwrap_or_default();
+        let delimiter = input.delimiter.filter(|text| !text.is_empty());
+        let owner = self.owner().filter(|_| input.fetch_owner == Some(true));
         let listing = listing_of(&prefix, &after, &delimiter, max);
-        let walk = self.list_bucket(&bucket, expected_bucket_owner, listing);
+        let walk = self.list_bucket(&input.bucket, listing);
         let page = read_page(walk.await?, max, encoding, owner).await?;
         Ok(ListObjectsV2Output {
-            name: Some(bucket),
+            name: Some(input.bucket),
             prefix: Some(encoding.apply(prefix)),
             max_keys: Some(max),
             key_count: i32::try_from(page.objects.len() + page.prefixes.len()).ok(),
-            continuation_token,
+            continuation_token: input.continuation_token,
             is_truncated: Some(page.last.is_some()),
             next_continuation_token: page.last.as_deref().map(token_of),
             contents: Some(page.objects),
             common_prefixes: Some(page.prefixes),
             delimiter: encoding.map(delimiter),
-            start_after: encoding.map(start_after),
-            encoding_type,
+            start_after: encoding.map(input.start_after),
+            encoding_type: input.encoding_type,
             request_charged: None,
         })
     }

@@ -13,31 +13,22 @@ use crate::checksums::{algorithm_of, shown_of, type_of, with_checksum};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
 use crate::translate::{KeyEncoding, e_tag, last_modified, size, timestamp};
-use crate::unsupported::unsupported;
 
 impl S3Call {
     pub async fn list_multipart_uploads(
         &self,
         input: ListMultipartUploadsInput,
     ) -> S3Result<ListMultipartUploadsOutput> {
-        let ListMultipartUploadsInput {
-            bucket,
-            delimiter,
-            encoding_type,
-            expected_bucket_owner,
-            key_marker,
-            max_uploads,
-            prefix,
-            request_payer: _,
-            upload_id_marker,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let (max, encoding) = (page_size(max_uploads)?, KeyEncoding::of(&encoding_type)?);
+        let tree = self.bucket(&input.bucket).await?;
+        let (max, encoding) = (
+            page_size(input.max_uploads)?,
+            KeyEncoding::of(&input.encoding_type)?,
+        );
         let all = tree.open_uploads().await.map_err(s3_error)?;
-        let begin = prefix.as_deref().unwrap_or_default();
-        let after = key_marker.as_deref().unwrap_or_default();
-        let listing = listing_of(begin, after, &delimiter, max);
-        let mut entries = entries(&all, listing, upload_id_marker.as_deref());
+        let begin = input.prefix.as_deref().unwrap_or_default();
+        let after = input.key_marker.as_deref().unwrap_or_default();
+        let listing = listing_of(begin, after, &input.delimiter, max);
+        let mut entries = entries(&all, listing, input.upload_id_marker.as_deref());
         let is_truncated = max > 0 && entries.len() > max as usize;
         entries.truncate(max as usize);
         let (mut prefixes, mut uploads) = (Vec::new(), Vec::new());
@@ -58,43 +49,28 @@ impl S3Call {
         }
         let (next_key, next_upload) = entries.pop().filter(|_| is_truncated).unzip();
         Ok(ListMultipartUploadsOutput {
-            bucket: Some(bucket),
-            prefix: encoding.map(prefix),
-            delimiter: encoding.map(delimiter),
-            key_marker: encoding.map(key_marker),
-            upload_id_marker,
+            bucket: Some(input.bucket),
+            prefix: encoding.map(input.prefix),
+            delimiter: encoding.map(input.delimiter),
+            key_marker: encoding.map(input.key_marker),
+            upload_id_marker: input.upload_id_marker,
             max_uploads: Some(max),
             is_truncated: Some(is_truncated),
             next_key_marker: encoding.map(next_key.map(str::to_owned)),
             next_upload_id_marker: next_upload.flatten().map(|upload| upload.id.to_string()),
             common_prefixes: Some(prefixes),
             uploads: Some(uploads),
-            encoding_type,
+            encoding_type: input.encoding_type,
             request_charged: None,
         })
     }
 
     pub async fn list_parts(&self, input: ListPartsInput) -> S3Result<ListPartsOutput> {
-        let ListPartsInput {
-            bucket,
-            expected_bucket_owner,
-            key,
-            max_parts,
-            part_number_marker,
-            request_payer: _,
-            sse_customer_algorithm: None,
-            sse_customer_key: None,
-            sse_customer_key_md5: None,
-            upload_id,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let upload = open_upload(&tree, &key, &upload_id).await?;
+        let tree = self.bucket(&input.bucket).await?;
+        let upload = open_upload(&tree, &input.key, &input.upload_id).await?;
         let (after, max) = (
-            part_number_marker.unwrap_or_default(),
-            page_size(max_parts)?,
+            input.part_number_marker.unwrap_or_default(),
+            page_size(input.max_parts)?,
         );
         let found = upload.parts().await.map_err(s3_error)?.into_iter();
         let found = found.map(|(number, part)| {
@@ -115,19 +91,19 @@ impl S3Call {
         let is_truncated = max > 0 && parts.len() > max as usize;
         parts.truncate(max as usize);
         Ok(ListPartsOutput {
-            bucket: Some(bucket),
+            bucket: Some(input.bucket),
             checksum_algorithm: upload.checksum().map(algorithm_of),
             checksum_type: upload.checksum().map(type_of),
             initiator: self.initiator(),
             is_truncated: Some(is_truncated),
-            key: Some(key),
+            key: Some(input.key),
             max_parts: Some(max),
             next_part_number_marker: parts.last().and_then(|last| last.part_number),
             owner: self.owner(),
             part_number_marker: Some(after),
             parts: Some(parts),
             storage_class: Some(StorageClass::from_static(StorageClass::STANDARD)),
-            upload_id: Some(upload_id),
+            upload_id: Some(input.upload_id),
             ..ListPartsOutput::default()
         })
     }

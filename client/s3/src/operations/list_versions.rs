@@ -64,23 +64,20 @@ impl S3Call {
         &self,
         input: ListObjectVersionsInput,
     ) -> S3Result<ListObjectVersionsOutput> {
-        let ListObjectVersionsInput {
-            bucket,
-            delimiter,
-            encoding_type,
-            expected_bucket_owner,
-            key_marker,
-            max_keys,
-            optional_object_attributes: _, // only archived objects have a restore status
-            prefix,
-            request_payer: _,
-            version_id_marker,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let (max, encoding) = (page_size(max_keys)?, KeyEncoding::of(&encoding_type)?);
-        let (prefix, after) = (prefix.unwrap_or_default(), key_marker.unwrap_or_default());
-        let delimiter = delimiter.filter(|text| !text.is_empty());
-        let marker = version_id_marker.as_deref().filter(|id| !id.is_empty());
+        let tree = self.bucket(&input.bucket).await?;
+        let (max, encoding) = (
+            page_size(input.max_keys)?,
+            KeyEncoding::of(&input.encoding_type)?,
+        );
+        let (prefix, after) = (
+            input.prefix.unwrap_or_default(),
+            input.key_marker.unwrap_or_default(),
+        );
+        let delimiter = input.delimiter.filter(|text| !text.is_empty());
+        let marker = input
+            .version_id_marker
+            .as_deref()
+            .filter(|id| !id.is_empty());
         if marker.is_some() && after.is_empty() {
             return Err(answer!(
                 InvalidArgument,
@@ -93,17 +90,17 @@ impl S3Call {
         let next = entries.drain(entries.len().min(max as usize)..).next();
         let border = entries.last().zip(next.as_ref());
         let mut output = ListObjectVersionsOutput {
-            name: Some(bucket),
+            name: Some(input.bucket),
             prefix: Some(encoding.apply(prefix)),
             delimiter: encoding.map(delimiter),
             key_marker: Some(encoding.apply(after)),
-            version_id_marker: Some(version_id_marker.unwrap_or_default()),
+            version_id_marker: Some(input.version_id_marker.unwrap_or_default()),
             max_keys: Some(max),
             is_truncated: Some(border.is_some()),
             next_key_marker: encoding.map(border.map(|(last, _)| last.key.clone())),
             next_version_id_marker: border
                 .and_then(|(last, next)| VersionMarker::between(last, next)),
-            encoding_type,
+            encoding_type: input.encoding_type,
             ..ListObjectVersionsOutput::default()
         };
         for entry in entries {

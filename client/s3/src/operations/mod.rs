@@ -1,10 +1,12 @@
 //! One file for each kind of operation.
-//!
-//! Each operation takes its input apart completely. A field that is matched with `None` must be
-//! absent. These fields are matched with `_` everywhere:
+//! Before an operation runs, `request_rules` has refused all headers that the server cannot honour,
+//! such as those for encryption, grants and object lock. `object_service` has checked the expected
+//! owner of the bucket. The operations ignore these fields of their inputs on purpose:
 //!
 //! - `request_payer`: the client agrees to pay, and the server charges nothing.
 //! - `bypass_governance_retention`: no object has a retention.
+//! - `object_ownership`: a bucket and its objects always have the same owner.
+//! - `optional_object_attributes`: only archived objects have a restore status.
 //! - `content_length`: hyper and s3s end the body there.
 //! - `content_md5` and the checksums of a body: `checked_body` reads them from the headers,
 //!   together with those that follow the body.

@@ -13,38 +13,21 @@ use crate::checksums::{shown_of, shown_of_part, stored, with_checksum};
 use crate::object_service::S3Call;
 use crate::s3_errors::s3_error;
 use crate::translate::{e_tag, last_modified, size, version_id};
-use crate::unsupported::unsupported;
 
 impl S3Call {
     pub async fn get_object_attributes(
         &self,
         input: GetObjectAttributesInput,
     ) -> S3Result<GetObjectAttributesOutput> {
-        let GetObjectAttributesInput {
-            bucket,
-            expected_bucket_owner,
-            key,
-            max_parts,
-            object_attributes,
-            part_number_marker,
-            request_payer: _,
-            sse_customer_algorithm: None,
-            sse_customer_key: None,
-            sse_customer_key_md5: None,
-            version_id: version,
-        } = input
-        else {
-            return Err(unsupported());
-        };
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let (object, _) = find_object(&tree, &key, version.as_deref()).await?;
+        let tree = self.bucket(&input.bucket).await?;
+        let (object, _) = find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         let mut output = GetObjectAttributesOutput {
             last_modified: Some(last_modified(&object)),
             version_id: version_id(&tree, &object),
             ..GetObjectAttributesOutput::default()
         };
         // s3s does not split a header that has several names.
-        let names = object_attributes.iter();
+        let names = input.object_attributes.iter();
         for name in names.flat_map(|names| names.as_str().split(',')) {
             match name.trim() {
                 ObjectAttributes::ETAG => output.e_tag = Some(e_tag(&object)),
@@ -59,8 +42,9 @@ impl S3Call {
                 }
                 ObjectAttributes::OBJECT_PARTS => {
                     let parts = tree.parts_of(&object).await.map_err(s3_error)?;
-                    let page = (part_number_marker, page_size(max_parts)?);
-                    output.object_parts = (!parts.is_empty()).then(|| list(&object, &parts, page));
+                    let (marker, max) = (input.part_number_marker, page_size(input.max_parts)?);
+                    output.object_parts =
+                        (!parts.is_empty()).then(|| list(&object, &parts, marker, max));
                 }
                 other => return Err(answer!(InvalidArgument, "'{other}' is no attribute")),
             }
@@ -72,7 +56,8 @@ impl S3Call {
 fn list(
     object: &FoundObject,
     parts: &[PartSummary],
-    (marker, max): (Option<i32>, i32),
+    marker: Option<i32>,
+    max: i32,
 ) -> GetObjectAttributesParts {
     let after = marker.unwrap_or_default();
     let rest = (1..).zip(parts).filter(|(number, _)| *number > after);

@@ -3,7 +3,7 @@
 use eggs_object_store::ObjectTags;
 use s3s::dto::{
     DeleteObjectTaggingInput, DeleteObjectTaggingOutput, GetObjectTaggingInput,
-    GetObjectTaggingOutput, PutObjectTaggingInput, PutObjectTaggingOutput, Tag, Tagging,
+    GetObjectTaggingOutput, PutObjectTaggingInput, PutObjectTaggingOutput, Tag,
 };
 use s3s::{S3Result, s3_error as answer};
 
@@ -23,15 +23,9 @@ impl S3Call {
         &self,
         input: GetObjectTaggingInput,
     ) -> S3Result<GetObjectTaggingOutput> {
-        let GetObjectTaggingInput {
-            bucket,
-            expected_bucket_owner,
-            key,
-            request_payer: _,
-            version_id: version,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let (object, properties) = find_object(&tree, &key, version.as_deref()).await?;
+        let tree = self.bucket(&input.bucket).await?;
+        let (object, properties) =
+            find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         Ok(GetObjectTaggingOutput {
             tag_set: tag_set(properties.tags),
             version_id: version_id(&tree, &object),
@@ -42,19 +36,9 @@ impl S3Call {
         &self,
         input: PutObjectTaggingInput,
     ) -> S3Result<PutObjectTaggingOutput> {
-        let PutObjectTaggingInput {
-            bucket,
-            checksum_algorithm: _,
-            content_md5: _,
-            expected_bucket_owner,
-            key,
-            request_payer: _,
-            tagging: Tagging { tag_set },
-            version_id: version,
-        } = input;
-        let tags = checked_tags(tag_set, OBJECT_TAGS_MAX)?;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let (object, _) = find_object(&tree, &key, version.as_deref()).await?;
+        let tags = checked_tags(input.tagging.tag_set, OBJECT_TAGS_MAX)?;
+        let tree = self.bucket(&input.bucket).await?;
+        let (object, _) = find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         tree.set_tags(&object, &tags).await.map_err(s3_error)?;
         let version_id = version_id(&tree, &object);
         Ok(PutObjectTaggingOutput { version_id })
@@ -64,14 +48,8 @@ impl S3Call {
         &self,
         input: DeleteObjectTaggingInput,
     ) -> S3Result<DeleteObjectTaggingOutput> {
-        let DeleteObjectTaggingInput {
-            bucket,
-            expected_bucket_owner,
-            key,
-            version_id: version,
-        } = input;
-        let tree = self.bucket(&bucket, expected_bucket_owner).await?;
-        let (object, _) = find_object(&tree, &key, version.as_deref()).await?;
+        let tree = self.bucket(&input.bucket).await?;
+        let (object, _) = find_object(&tree, &input.key, input.version_id.as_deref()).await?;
         let none = ObjectTags::new();
         tree.set_tags(&object, &none).await.map_err(s3_error)?;
         let version_id = version_id(&tree, &object);
