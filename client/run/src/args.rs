@@ -35,7 +35,7 @@ pub struct StartArgs {
     /// Replicas of each metadata group and of the registry: 1, 3 or 5.
     #[arg(long, value_parser = ["1", "3", "5"])]
     pub meta_replicas: Option<String>,
-    /// Failure domains of block services, each one eggsblocks process (default 16).
+    /// Number of failure domains, each with one eggsblocks process (default 16).
     #[arg(long, value_parser = clap::value_parser!(u32).range(1..=64))]
     pub failure_domains: Option<u32>,
     /// HDD-class disk directories per failure domain (default 1).
@@ -50,8 +50,8 @@ pub struct StartArgs {
     /// Port of the dashboard.
     #[arg(long, default_value_t = 5000, value_parser = clap::value_parser!(u16).range(1..))]
     pub http_port: u16,
-    /// Found the registry anew, because the directories of all its processes are lost. Without it,
-    /// a registry that was there once is only ever filled from what is left of it.
+    /// Create an empty registry, after the data directories of all its replicas were lost. Without
+    /// this option, an empty replica only copies the state of the surviving ones.
     #[arg(long)]
     pub found_anew: bool,
     /// Leave the processes running even if the cluster does not serve, so that you can repair it
@@ -64,7 +64,7 @@ pub struct StartArgs {
     /// Restart processes that die (the default).
     #[arg(long, overrides_with = "no_supervise")]
     pub supervise: bool,
-    /// Leave processes that die dead.
+    /// Do not restart processes that die.
     #[arg(long)]
     pub no_supervise: bool,
     /// Set by --daemon for the process that stays.
@@ -77,7 +77,7 @@ pub struct StartArgs {
 pub enum Command {
     /// Show the processes and the health of the cluster.
     Status {
-        /// For programs.
+        /// Print JSON.
         #[arg(long)]
         json: bool,
     },
@@ -85,39 +85,39 @@ pub enum Command {
     Stop,
     /// Kill one process at once (SIGKILL); it stays dead until `start`.
     Kill {
-        /// As in `shard0`, `blocks3`, `fuse0`.
+        /// Name of the process, such as `shard0`, `blocks3`, `fuse0`.
         name: String,
     },
-    /// Stop one process from running (SIGSTOP).
+    /// Pause one process (SIGSTOP).
     Pause {
-        /// As in `shard0`.
+        /// Name of the process, such as `shard0`.
         name: String,
     },
     /// Let a paused process run again (SIGCONT).
     Resume {
-        /// As in `shard0`.
+        /// Name of the process, such as `shard0`.
         name: String,
     },
     /// Start one process that was killed.
     Start {
-        /// As in `shard0`.
+        /// Name of the process, such as `shard0`.
         name: String,
     },
     /// Start one more metadata process, with an empty directory and no replicas, and print its
     /// name. `eggscli meta` moves replicas to it.
     Add {
-        /// Its kind.
+        /// Role of the new process.
         role: MemberRole,
     },
-    /// Stop a metadata process for good that `eggscli meta replace` has replaced.
+    /// Stop a metadata process permanently, after `eggscli meta replace` has moved its replicas.
     Remove {
-        /// As in `shard0`.
+        /// Name of the process, such as `shard0`.
         name: String,
     },
-    /// Replace a metadata process, whose directory may be lost, by a new one: add,
-    /// `eggscli meta replace`, remove.
+    /// Replace a metadata process, even if its data directory is lost. This runs `add`,
+    /// `eggscli meta replace` and `remove`.
     Replace {
-        /// As in `shard0`.
+        /// Name of the process, such as `shard0`.
         name: String,
     },
 }

@@ -28,23 +28,18 @@ const TICK: Duration = Duration::from_millis(100);
 /// Starts the cluster, and supervises it until a signal ends it.
 pub async fn run(layout: &ClusterLayout, args: &StartArgs) -> Result<()> {
     preflight::directories(layout)?;
-    let Some(_lock) = lock::take(layout)? else {
-        bail!(
-            "the cluster in {dir} is running already: 'eggsrun --dir {dir} status' shows it",
-            dir = layout.dir().display()
-        );
-    };
+    let _lock = lock::take(layout)?;
     let (shape, registry) = manifest::open(&layout.manifest(), args)?;
     let progress = if args.detached {
         StartProgress::Detached(layout.progress())
     } else {
         StartProgress::Shown(RefCell::default(), layout.progress())
     };
-    progress.say("looking for what an earlier start left behind");
+    progress.say("stopping processes left over from an earlier start");
     orphans::end(layout).await?;
     control::finish(layout)?;
     let mut signals = StopSignals::new()?;
-    let (mut supervisor, current) = prepare(layout, args, (shape, registry))?;
+    let (mut supervisor, current) = prepare(layout, args, shape, registry)?;
     let has_run = matches!(registry, RegistryState::Founded) && !args.found_anew;
     let outcome = if has_run && args.no_wait {
         supervisor.release_mount();
@@ -91,7 +86,8 @@ enum RegistryServes {
 fn prepare(
     layout: &ClusterLayout,
     args: &StartArgs,
-    (shape, registry): (ClusterShape, RegistryState),
+    shape: ClusterShape,
+    registry: RegistryState,
 ) -> Result<(ProcessSupervisor, RunningCluster)> {
     let addresses = addresses(args, shape)?;
     let mount = mount(layout, args)?;
@@ -202,7 +198,7 @@ async fn bring_up(
                 let (watch, now) = (watch.borrow(), Instant::now());
                 progress.say(&watch.describe(now));
                 if let Some(stall) = watch.stall(now) {
-                    bail!("{stall}: the logs in {} may tell why", layout.logs().display());
+                    bail!("{stall}: see the logs in {}", layout.logs().display());
                 }
             }
         }
@@ -273,7 +269,8 @@ async fn look_after(
         tokio::select! {
             () = signals.next() => return Ok(()),
             _ = tick.tick() => {
-                if roster::attention(&layout.roster_changed())? {
+                if layout.roster_changed().exists() {
+                    files::remove(&layout.roster_changed())?;
                     muster(layout, supervisor, &mut current)?;
                 }
                 supervisor.tick()?;

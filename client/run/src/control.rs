@@ -1,7 +1,7 @@
 //! `kill`, `pause`, `resume` and `start` of one process, and `stop` of all.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal};
@@ -15,10 +15,7 @@ pub async fn kill(layout: &ClusterLayout, name: &str) -> Result<()> {
     fs::write(layout.down(name), "").with_context(|| format!("mark {name} as down"))?;
     process::send(pid, Signal::KILL)?;
     if !orphans::wait_for(&[pid], Duration::from_secs(30)).await {
-        bail!(
-            "{name} (pid {}) was killed and does not end",
-            pid.as_raw_nonzero()
-        );
+        bail!("{name} (pid {pid}) did not exit within 30 s after SIGKILL");
     }
     Ok(())
 }
@@ -45,17 +42,12 @@ pub async fn resume(layout: &ClusterLayout, name: &str) -> Result<()> {
 
 /// Asks the supervisor to start a process.
 pub async fn start(layout: &ClusterLayout, name: &str) -> Result<()> {
-    if lock::holder(layout)?.is_none() {
-        bail!(
-            "the cluster in {dir} is not running: start it with 'eggsrun --dir {dir}'",
-            dir = layout.dir().display()
-        );
-    }
+    RunningCluster::read_supervised(layout)?;
     known(layout, name)?;
     if let Some(pid) = process::living(layout, name) {
         if process::condition_of(pid) == ProcessCondition::Paused {
             bail!(
-                "{name} is paused: 'eggsrun --dir {} resume {name}' lets it go on",
+                "{name} is paused: 'eggsrun --dir {} resume {name}' resumes it",
                 layout.dir().display()
             );
         }
@@ -77,17 +69,11 @@ pub async fn stop(layout: &ClusterLayout) -> Result<()> {
         bail!("no cluster is running in {}", layout.dir().display());
     };
     process::send(supervisor, Signal::TERM)?;
-    let begin = Instant::now();
-    while lock::holder(layout)?.is_some() {
-        if begin.elapsed() > Duration::from_secs(120) {
-            bail!(
-                "eggsrun (pid {}) does not end: see its log",
-                supervisor.as_raw_nonzero()
-            );
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
+    let has_exited = || !matches!(lock::holder(layout), Ok(Some(_)));
+    if !process::poll_until(Duration::from_secs(120), has_exited).await {
+        bail!("eggsrun (pid {supervisor}) did not exit within 120 s: see its log");
     }
-    Ok(())
+    lock::holder(layout).map(drop)
 }
 
 /// Removes files of the cluster outside its directory.
@@ -122,13 +108,9 @@ fn find(layout: &ClusterLayout, name: &str) -> Result<Pid> {
     process::living(layout, name).with_context(|| format!("{name} is not running"))
 }
 
-async fn wait_until(name: &str, mut done: impl FnMut() -> bool) -> Result<()> {
-    let begin = Instant::now();
-    while !done() {
-        if begin.elapsed() > Duration::from_secs(30) {
-            bail!("{name} did not get there in 30 s: see its log");
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
+async fn wait_until(name: &str, done: impl FnMut() -> bool) -> Result<()> {
+    if !process::poll_until(Duration::from_secs(30), done).await {
+        bail!("{name} did not change its state within 30 s: see its log");
     }
     Ok(())
 }

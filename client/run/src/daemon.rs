@@ -11,12 +11,7 @@ use crate::{files, layout::ClusterLayout, lock, preflight, progress};
 /// Returns when the cluster is healthy and mounted. The supervisor keeps running.
 pub async fn start(layout: &ClusterLayout) -> Result<()> {
     preflight::directories(layout)?;
-    if lock::holder(layout)?.is_some() {
-        bail!(
-            "the cluster in {dir} is running already: 'eggsrun --dir {dir} status' shows it",
-            dir = layout.dir().display()
-        );
-    }
+    drop(lock::take(layout)?); // the supervisor takes it again
     let ready = layout.run().join("ready");
     files::remove(&ready)?;
     files::remove(&layout.progress())?;

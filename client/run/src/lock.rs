@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use rustix::fs::{FlockOperation, flock};
 use rustix::process::Pid;
 
@@ -14,8 +14,8 @@ pub struct ClusterLock {
     _file: File,
 }
 
-/// Takes the lock; `None` if another supervisor has it.
-pub fn take(layout: &ClusterLayout) -> Result<Option<ClusterLock>> {
+/// Takes the lock. Fails if another supervisor has it.
+pub fn take(layout: &ClusterLayout) -> Result<ClusterLock> {
     let path = layout.lock();
     let mut file = OpenOptions::new()
         .create(true)
@@ -26,12 +26,15 @@ pub fn take(layout: &ClusterLayout) -> Result<Option<ClusterLock>> {
         .with_context(|| format!("open {}", path.display()))?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => {}
-        Err(rustix::io::Errno::WOULDBLOCK) => return Ok(None),
+        Err(rustix::io::Errno::WOULDBLOCK) => bail!(
+            "the cluster in {dir} is running already: 'eggsrun --dir {dir} status' shows it",
+            dir = layout.dir().display()
+        ),
         Err(error) => return Err(error).with_context(|| format!("lock {}", path.display())),
     }
     file.set_len(0).context("write the pid of the supervisor")?;
     writeln!(file, "{}", std::process::id()).context("write the pid of the supervisor")?;
-    Ok(Some(ClusterLock { _file: file }))
+    Ok(ClusterLock { _file: file })
 }
 
 /// The supervisor of the directory, if there is one.

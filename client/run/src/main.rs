@@ -68,29 +68,25 @@ fn run(dir: PathBuf, cli: Cli) -> Result<u8> {
         .context("start the runtime")?;
     runtime.block_on(async {
         match cli.command {
-            None if cli.start.daemon => daemon::start(&layout).await.map(|()| 0),
-            None => cluster::run(&layout, &cli.start).await.map(|()| 0),
+            None if cli.start.daemon => daemon::start(&layout).await?,
+            None => cluster::run(&layout, &cli.start).await?,
             Some(Command::Status { json }) => {
                 let format = if json {
                     status::OutputFormat::Json
                 } else {
                     status::OutputFormat::Text
                 };
-                status::status(&layout, format).await
+                return status::status(&layout, format).await;
             }
-            Some(Command::Stop) => control::stop(&layout).await.map(|()| 0),
-            Some(Command::Kill { name }) => control::kill(&layout, &name).await.map(|()| 0),
-            Some(Command::Pause { name }) => control::pause(&layout, &name).await.map(|()| 0),
-            Some(Command::Resume { name }) => control::resume(&layout, &name).await.map(|()| 0),
-            Some(Command::Start { name }) => control::start(&layout, &name).await.map(|()| 0),
-            Some(Command::Add { role }) => membership::add(&layout, role).await.map(|name| {
-                println!("{name}");
-                0
-            }),
-            Some(Command::Remove { name }) => membership::remove(&layout, &name).await.map(|()| 0),
-            Some(Command::Replace { name }) => {
-                membership::replace(&layout, &name).await.map(|()| 0)
-            }
+            Some(Command::Stop) => control::stop(&layout).await?,
+            Some(Command::Kill { name }) => control::kill(&layout, &name).await?,
+            Some(Command::Pause { name }) => control::pause(&layout, &name).await?,
+            Some(Command::Resume { name }) => control::resume(&layout, &name).await?,
+            Some(Command::Start { name }) => control::start(&layout, &name).await?,
+            Some(Command::Add { role }) => println!("{}", membership::add(&layout, role).await?),
+            Some(Command::Remove { name }) => membership::remove(&layout, &name).await?,
+            Some(Command::Replace { name }) => membership::replace(&layout, &name).await?,
         }
+        Ok(0)
     })
 }

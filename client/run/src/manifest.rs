@@ -3,10 +3,9 @@
 //! **Invariant:** the shape never changes. A start with other options for it fails, because an
 //! option cannot make replicas or disks appear.
 
-use std::fs;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use serde::{Deserialize, Serialize};
 
 use crate::{args::StartArgs, files};
@@ -80,7 +79,7 @@ pub fn open(path: &Path, args: &StartArgs) -> Result<(ClusterShape, RegistryStat
     let asked = ClusterShape::asked(args, stored);
     if asked != stored {
         bail!(
-            "{} holds a cluster of another shape ({stored:?}): leave the options away to start it, \
+            "{} holds a cluster of another shape ({stored:?}): omit these options to start it, \
              or give another --dir for a new one",
             path.parent().unwrap_or(path).display()
         );
@@ -104,8 +103,7 @@ fn write(path: &Path, shape: ClusterShape, registry: RegistryState) -> Result<()
         shape,
         registry,
     };
-    let text = serde_json::to_vec_pretty(&manifest).context("encode the manifest")?;
-    files::write_durably(path, &text, 0o644)
+    files::write_json(path, &manifest)
 }
 
 /// Reads the shape, if there is a manifest.
@@ -114,17 +112,10 @@ pub fn read(path: &Path) -> Result<Option<ClusterShape>> {
 }
 
 fn read_whole(path: &Path) -> Result<Option<ClusterManifest>> {
-    let text = match fs::read(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error).with_context(|| format!("read {}", path.display())),
+    const REMEDY: &str = "restore it or use another --dir";
+    let Some(value) = files::read_json::<serde_json::Value>(path, REMEDY)? else {
+        return Ok(None);
     };
-    let value: serde_json::Value = serde_json::from_slice(&text).with_context(|| {
-        format!(
-            "{} is damaged: restore it or use another --dir",
-            path.display()
-        )
-    })?;
     let format = value.get("format").and_then(serde_json::Value::as_u64);
     if format != Some(u64::from(FORMAT)) {
         bail!(
@@ -134,18 +125,13 @@ fn read_whole(path: &Path) -> Result<Option<ClusterManifest>> {
             format.map_or("unknown".into(), |n| n.to_string()),
         );
     }
-    let manifest: ClusterManifest = serde_json::from_value(value).with_context(|| {
-        format!(
-            "{} is damaged: restore it or use another --dir",
-            path.display()
-        )
-    })?;
-    Ok(Some(manifest))
+    files::read_json(path, REMEDY)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
 
     #[test]
     fn a_cluster_remembers_that_it_was_founded() {

@@ -12,23 +12,12 @@ use crate::layout::ClusterLayout;
 use crate::manifest::ClusterShape;
 use crate::roster::{self, MemberRole, ProcessRoster};
 use crate::running_cluster::RunningCluster;
-use crate::{lock, manifest, process, ready};
+use crate::{manifest, process, ready};
 
 /// How long a command waits for the registry, whose leader may be the process that is gone.
 const ELECTION: Duration = Duration::from_secs(30);
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
-
-fn running(layout: &ClusterLayout) -> Result<RunningCluster> {
-    let current =
-        RunningCluster::read(layout)?.filter(|_| lock::holder(layout).is_ok_and(|h| h.is_some()));
-    current.with_context(|| {
-        format!(
-            "the cluster in {dir} is not running: start it with 'eggsrun --dir {dir}'",
-            dir = layout.dir().display()
-        )
-    })
-}
 
 /// Starts another process, and waits until the cluster map contains it.
 pub async fn add(layout: &ClusterLayout, role: MemberRole) -> Result<String> {
@@ -39,13 +28,12 @@ async fn start(
     layout: &ClusterLayout,
     join: impl FnOnce(&mut ProcessRoster, ClusterShape) -> String,
 ) -> Result<String> {
-    let current = running(layout)?;
+    let current = RunningCluster::read_supervised(layout)?;
     let shape = manifest::read(&layout.manifest())?.context("the cluster has no manifest")?;
     let mut roster = ProcessRoster::read(layout)?;
     let name = join(&mut roster, shape);
     roster.write(layout)?;
-    roster::call_attention(layout)?;
-    let node = roster::node(&name).context("a new name is a process's")?;
+    let node = roster::node(&name).context("parse the name of the process")?;
     let begin = Instant::now();
     loop {
         if let Ok(client) = ready::connect(layout, current.registry.clone()).await
@@ -72,9 +60,9 @@ fn acting(client: &Client, place: NodeId) -> Option<NodeId> {
 
 /// Ends a process without replicas.
 pub async fn remove(layout: &ClusterLayout, name: &str) -> Result<()> {
-    let current = running(layout)?;
+    let current = RunningCluster::read_supervised(layout)?;
     roster::role_of(name)?;
-    let node = roster::node(name).context("its kind is known")?;
+    let node = roster::node(name).context("parse the name of the process")?;
     let client = ready::connect_within(layout, current.registry.clone(), ELECTION).await?;
     if acting(&client, node).is_some() {
         bail!(
@@ -84,26 +72,22 @@ pub async fn remove(layout: &ClusterLayout, name: &str) -> Result<()> {
     let mut roster = ProcessRoster::read(layout)?;
     roster.leave(name);
     roster.write(layout)?;
-    roster::call_attention(layout)?;
-    let begin = Instant::now();
     let listed = || {
         let current = RunningCluster::read(layout).ok().flatten();
         current.is_some_and(|current| current.names.iter().any(|known| known == name))
     };
-    while listed() || process::living(layout, name).is_some() {
-        if begin.elapsed() > PATIENCE {
-            bail!("{name} does not end: see {}", layout.log(name).display());
-        }
-        tokio::time::sleep(PAUSE).await;
+    let has_left = || !listed() && process::living(layout, name).is_none();
+    if !process::poll_until(PATIENCE, has_left).await {
+        bail!("{name} did not exit: see {}", layout.log(name).display());
     }
     Ok(())
 }
 
 /// Replaces a process, which may have lost its directory.
 pub async fn replace(layout: &ClusterLayout, name: &str) -> Result<()> {
-    let current = running(layout)?;
+    let current = RunningCluster::read_supervised(layout)?;
     let role = roster::role_of(name)?;
-    let place = roster::node(name).context("its kind is known")?;
+    let place = roster::node(name).context("parse the name of the process")?;
     let client = ready::connect_within(layout, current.registry.clone(), ELECTION).await?;
     let old = acting(&client, place).unwrap_or(place).to_string();
     let new = match role {
@@ -124,7 +108,7 @@ pub async fn replace(layout: &ClusterLayout, name: &str) -> Result<()> {
         .context("run eggscli")?;
     if !status.success() {
         bail!(
-            "{name} is not replaced yet: 'eggscli meta replace {old} {new}' goes on, then 'eggsrun --dir {} remove {name}'",
+            "{name} is not replaced yet: continue with 'eggscli meta replace {old} {new}', then run 'eggsrun --dir {} remove {name}'",
             layout.dir().display()
         );
     }

@@ -1,7 +1,8 @@
 //! Ends processes of an earlier start whose supervisor died.
 
-use std::fs;
-use std::time::{Duration, Instant};
+use std::fs::{self, DirEntry};
+use std::io;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal};
@@ -11,20 +12,15 @@ use crate::{files, layout::ClusterLayout};
 
 /// Names of all processes with a pid file.
 pub fn names(layout: &ClusterLayout) -> Result<Vec<String>> {
-    let run = layout.run();
-    let mut names = Vec::new();
-    for entry in fs::read_dir(&run).with_context(|| format!("list {}", run.display()))? {
-        let file = entry
-            .with_context(|| format!("list {}", run.display()))?
-            .file_name();
-        names.extend(
-            file.to_str()
-                .and_then(|name| name.strip_suffix(".pid"))
-                .map(str::to_string),
-        );
-    }
-    names.sort();
-    Ok(names)
+    let files = list_run_files(layout)?;
+    let names = files.iter().filter_map(|file| file.strip_suffix(".pid"));
+    Ok(names.map(str::to_owned).collect())
+}
+
+fn list_run_files(layout: &ClusterLayout) -> Result<Vec<String>> {
+    let name = |entry: io::Result<DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
+    let names = fs::read_dir(layout.run()).and_then(|entries| entries.map(name).collect());
+    names.with_context(|| format!("list {}", layout.run().display()))
 }
 
 /// Ends all orphans, and removes their requests.
@@ -35,8 +31,7 @@ pub async fn end(layout: &ClusterLayout) -> Result<()> {
         .filter_map(|name| process::living(layout, name))
         .collect();
     for pid in &pids {
-        process::send(*pid, Signal::TERM)?;
-        process::send(*pid, Signal::CONT)?;
+        process::request_exit(*pid)?;
     }
     if !wait_for(&pids, Duration::from_secs(15)).await {
         for pid in &pids {
@@ -44,24 +39,9 @@ pub async fn end(layout: &ClusterLayout) -> Result<()> {
         }
         wait_for(&pids, Duration::from_secs(15)).await;
     }
-    for name in names {
-        files::remove(&layout.pid(&name))?;
-    }
-    forget_requests(layout)
-}
-
-/// Removes `NAME.down` and `NAME.start`.
-pub fn forget_requests(layout: &ClusterLayout) -> Result<()> {
-    let run = layout.run();
-    for entry in fs::read_dir(&run).with_context(|| format!("list {}", run.display()))? {
-        let path = entry
-            .with_context(|| format!("list {}", run.display()))?
-            .path();
-        if path
-            .extension()
-            .is_some_and(|kind| kind == "down" || kind == "start")
-        {
-            files::remove(&path)?;
+    for file in list_run_files(layout)? {
+        if let Some((_, "pid" | "down" | "start")) = file.rsplit_once('.') {
+            files::remove(&layout.run().join(file))?;
         }
     }
     Ok(())
@@ -69,15 +49,6 @@ pub fn forget_requests(layout: &ClusterLayout) -> Result<()> {
 
 /// Waits until all processes have ended. Returns false after `patience`.
 pub async fn wait_for(pids: &[Pid], patience: Duration) -> bool {
-    let begin = Instant::now();
-    while pids
-        .iter()
-        .any(|pid| process::condition_of(*pid) != ProcessCondition::Dead)
-    {
-        if begin.elapsed() > patience {
-            return false;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    true
+    let is_dead = |pid: &Pid| process::condition_of(*pid) == ProcessCondition::Dead;
+    process::poll_until(patience, || pids.iter().all(is_dead)).await
 }

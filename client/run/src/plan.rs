@@ -52,16 +52,9 @@ impl ProcessSpec {
     /// Adds `--join`: the registry exists, so a restarted process must not found another one.
     pub fn note_founded(&mut self) {
         const JOIN: &str = "--join";
-        match self.program {
-            ServerProgram::Registry => {
-                self.args.retain(|arg| arg != "--found-anew" && arg != JOIN);
-                self.args.push(JOIN.into());
-            }
-            ServerProgram::Shard
-            | ServerProgram::Cdc
-            | ServerProgram::Blocks
-            | ServerProgram::Gc
-            | ServerProgram::Fuse => {}
+        if self.program == ServerProgram::Registry {
+            self.args.retain(|arg| arg != "--found-anew" && arg != JOIN);
+            self.args.push(JOIN.into());
         }
     }
 }
@@ -105,25 +98,11 @@ pub fn plan(inputs: &PlanInputs<'_>) -> Vec<ProcessSpec> {
     for id in 0..inputs.addresses.registry.len() {
         specs.push(registry(inputs, id));
     }
-    for (id, address) in inputs.addresses.shards.iter().enumerate() {
-        specs.push(meta(
-            inputs,
-            ServerProgram::Shard,
-            "shard",
-            id,
-            *address,
-            &inputs.addresses.shards,
-        ));
-    }
-    for (id, address) in inputs.addresses.cdc.iter().enumerate() {
-        specs.push(meta(
-            inputs,
-            ServerProgram::Cdc,
-            "cdc",
-            id,
-            *address,
-            &inputs.addresses.cdc,
-        ));
+    for (program, prefix, peers) in [
+        (ServerProgram::Shard, "shard", &inputs.addresses.shards),
+        (ServerProgram::Cdc, "cdc", &inputs.addresses.cdc),
+    ] {
+        specs.extend((0..peers.len()).map(|id| meta(inputs, program, prefix, id, peers)));
     }
     for (id, address) in inputs.addresses.blocks.iter().enumerate() {
         specs.push(blocks(inputs, id, *address));
@@ -232,14 +211,13 @@ fn meta(
     program: ServerProgram,
     prefix: &str,
     id: usize,
-    address: SocketAddr,
     peers: &[SocketAddr],
 ) -> ProcessSpec {
     let name = format!("{prefix}{id}");
     let args = vec![
         format!("--id={id}"),
         format!("--dir={}", inputs.layout.data(&name).display()),
-        format!("--listen={address}"),
+        format!("--listen={}", peers[id]),
         METRICS.into(),
         format!("--peers={}", numbered(peers)),
         format!("--registry={}", listed(&inputs.addresses.registry)),

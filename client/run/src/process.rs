@@ -5,6 +5,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
 use rustix::process::{Pid, Signal, kill_process};
@@ -76,6 +77,22 @@ pub fn send(pid: Pid, signal: Signal) -> Result<()> {
             Err(error).with_context(|| format!("send a signal to pid {}", pid.as_raw_nonzero()))
         }
     }
+}
+
+/// Asks a process to exit. A paused process handles SIGTERM only after SIGCONT.
+pub fn request_exit(pid: Pid) -> Result<()> {
+    send(pid, Signal::TERM)?;
+    send(pid, Signal::CONT)
+}
+
+/// Polls a condition. Returns false if it does not hold within `timeout`.
+pub async fn poll_until(timeout: Duration, mut holds: impl FnMut() -> bool) -> bool {
+    let polling = async {
+        while !holds() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(timeout, polling).await.is_ok()
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ use anyhow::{Context, Result};
 use eggs_client::{Client, ClientConfig};
 use eggs_proto::shard::{ShardQuery, Usage};
 use eggs_proto::{ClusterMap, GroupId, ServiceState, ShardId};
-use eggs_rpc::{Credentials, PeerRole};
 use futures::{StreamExt, stream};
 
 use crate::start_watch::{ServingParts, StartStage};
@@ -43,12 +42,11 @@ pub async fn connect_within(
     registry: Vec<SocketAddr>,
     timeout: Duration,
 ) -> Result<Client> {
-    let credentials = Credentials::from_file(&layout.client_secret(), PeerRole::Client)
-        .context("read the client secret")?;
-    let mut config = ClientConfig::new(registry, credentials, "eggsrun");
+    let secret = layout.client_secret();
+    let mut config = ClientConfig::from_secret_file(registry, Some(&secret), "eggsrun")?;
     config.timeout = timeout;
     config.connect_timeout = timeout;
-    Client::connect(config).await.context("reach the registry")
+    Client::connect(config).await.context("cannot connect")
 }
 
 /// Waits until all shards, the CDC and all available disks serve. Returns how many disks do not.

@@ -4,7 +4,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use eggs_proto::{NodeId, ProcessRole};
@@ -27,18 +26,13 @@ pub struct ProcessRoster {
 
 impl ProcessRoster {
     pub fn read(layout: &ClusterLayout) -> Result<Self> {
-        let path = layout.roster();
-        match fs::read(&path) {
-            Ok(text) => serde_json::from_slice(&text)
-                .with_context(|| format!("{} is damaged: restore it", path.display())),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
-        }
+        Ok(files::read_json(&layout.roster(), "restore it")?.unwrap_or_default())
     }
 
+    /// Stores the roster, and makes the supervisor read it again.
     pub fn write(&self, layout: &ClusterLayout) -> Result<()> {
-        let text = serde_json::to_vec_pretty(self).context("encode who is there")?;
-        files::write_durably(&layout.roster(), &text, 0o644)
+        files::write_json(&layout.roster(), self)?;
+        fs::write(layout.roster_changed(), "").context("notify the supervisor")
     }
 
     /// Processes that joined and did not leave.
@@ -124,21 +118,6 @@ pub fn role_of(name: &str) -> Result<MemberRole> {
         Some(ProcessRole::Registry) => Ok(MemberRole::Shuckle),
         Some(_) | None => bail!("{name} cannot be replaced: give a process such as shard0 or cdc1"),
     }
-}
-
-/// Makes the supervisor read the roster again.
-pub fn call_attention(layout: &ClusterLayout) -> Result<()> {
-    let path = layout.roster_changed();
-    fs::write(&path, "").with_context(|| format!("write {}", path.display()))
-}
-
-/// Returns true once after each request for it.
-pub fn attention(path: &Path) -> Result<bool> {
-    let called = path.exists();
-    if called {
-        files::remove(path)?;
-    }
-    Ok(called)
 }
 
 #[cfg(test)]

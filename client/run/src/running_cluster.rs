@@ -1,13 +1,12 @@
 //! Facts about the running cluster, for `status`, `stop` and scripts.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-use crate::{files, layout::ClusterLayout};
+use crate::{files, layout::ClusterLayout, lock};
 
 /// Written at each start.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -22,18 +21,19 @@ pub struct RunningCluster {
 
 impl RunningCluster {
     pub fn write(&self, layout: &ClusterLayout) -> Result<()> {
-        let text = serde_json::to_vec_pretty(self).context("encode the state of the start")?;
-        files::write_durably(&layout.current(), &text, 0o644)
+        files::write_json(&layout.current(), self)
     }
 
     pub fn read(layout: &ClusterLayout) -> Result<Option<Self>> {
-        let path = layout.current();
-        match fs::read(&path) {
-            Ok(text) => serde_json::from_slice(&text)
-                .map(Some)
-                .with_context(|| format!("{} is damaged: remove it", path.display())),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
-        }
+        files::read_json(&layout.current(), "remove it")
+    }
+
+    /// Like [`RunningCluster::read`], but fails unless the supervisor is alive.
+    pub fn read_supervised(layout: &ClusterLayout) -> Result<Self> {
+        let dir = layout.dir().display();
+        let current = lock::holder(layout)?.and(Self::read(layout)?);
+        current.with_context(|| {
+            format!("no cluster is running in {dir}: start it with 'eggsrun --dir {dir}'")
+        })
     }
 }

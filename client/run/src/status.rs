@@ -2,12 +2,12 @@
 
 use std::io::Write;
 
-use anyhow::{Result, bail};
+use anyhow::Result;
 use eggs_proto::registry::{HealthReport, Severity};
 use serde_json::json;
 
 use crate::process::{self, ProcessCondition};
-use crate::{layout::ClusterLayout, lock, ready, running_cluster::RunningCluster};
+use crate::{layout::ClusterLayout, ready, running_cluster::RunningCluster};
 
 /// Exit code, as in `eggscli`.
 const DEGRADED: u8 = 4;
@@ -20,20 +20,17 @@ pub enum OutputFormat {
     Json,
 }
 
+#[derive(serde::Serialize)]
 struct ProcessRow {
     name: String,
     pid: Option<i32>,
-    condition: ProcessCondition,
+    state: &'static str,
     kept_down: bool,
 }
 
 /// Prints the status. Returns the exit code.
 pub async fn status(layout: &ClusterLayout, format: OutputFormat) -> Result<u8> {
-    let Some(current) = RunningCluster::read(layout)?
-        .filter(|_| lock::holder(layout).is_ok_and(|pid| pid.is_some()))
-    else {
-        bail!("no cluster is running in {}", layout.dir().display());
-    };
+    let current = RunningCluster::read_supervised(layout)?;
     let rows: Vec<ProcessRow> = current.names.iter().map(|name| row(layout, name)).collect();
     let health = match ready::connect(layout, current.registry.clone()).await {
         Ok(client) => client.health().await.ok(),
@@ -55,10 +52,11 @@ pub async fn status(layout: &ClusterLayout, format: OutputFormat) -> Result<u8> 
 
 fn row(layout: &ClusterLayout, name: &str) -> ProcessRow {
     let pid = process::living(layout, name);
+    let condition = pid.map_or(ProcessCondition::Dead, process::condition_of);
     ProcessRow {
         name: name.to_string(),
         pid: pid.map(|pid| pid.as_raw_nonzero().get()),
-        condition: pid.map_or(ProcessCondition::Dead, process::condition_of),
+        state: condition.name(),
         kept_down: layout.down(name).exists(),
     }
 }
@@ -110,11 +108,7 @@ fn text(
         } else {
             ""
         };
-        lines.push(format!(
-            "{:<10} {pid:>8}  {}{note}",
-            row.name,
-            row.condition.name()
-        ));
+        lines.push(format!("{:<10} {pid:>8}  {}{note}", row.name, row.state));
     }
     lines.push(String::new());
     lines.join("\n")
@@ -125,17 +119,6 @@ fn document(
     rows: &[ProcessRow],
     health: Option<&HealthReport>,
 ) -> serde_json::Value {
-    let processes: Vec<_> = rows
-        .iter()
-        .map(|row| {
-            json!({
-                "name": row.name,
-                "pid": row.pid,
-                "state": row.condition.name(),
-                "kept_down": row.kept_down,
-            })
-        })
-        .collect();
     let findings: Vec<_> = health
         .iter()
         .flat_map(|health| &health.findings)
@@ -147,6 +130,6 @@ fn document(
         "registry": current.registry,
         "http": current.http,
         "mount": current.mount,
-        "processes": processes,
+        "processes": rows,
     })
 }

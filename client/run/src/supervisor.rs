@@ -10,7 +10,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use rustix::process::{Pid, Signal};
+use rustix::process::Pid;
 
 use crate::backoff::RestartBackoff;
 use crate::layout::ClusterLayout;
@@ -110,8 +110,7 @@ impl ProcessSupervisor {
         for slot in self.slots.iter_mut().filter(|slot| slot.spec.name == name) {
             slot.leaves = true;
             if let Some(child) = &slot.child {
-                process::send(Pid::from_child(child), Signal::TERM)?;
-                process::send(Pid::from_child(child), Signal::CONT)?;
+                process::request_exit(Pid::from_child(child))?;
             }
         }
         Ok(())
@@ -207,7 +206,7 @@ impl ProcessSupervisor {
         let log = self.layout.log(name);
         let text = fs::read_to_string(&log).unwrap_or_default();
         Some(format!(
-            "{name} ends again and again, saying: {} (see {})",
+            "{name} keeps crashing with: {} (see {})",
             reason(&text),
             log.display()
         ))
@@ -257,12 +256,8 @@ const STOP_MS: u64 = 15_000;
 
 async fn stop_children(layout: &ClusterLayout, mut living: Vec<(String, Child)>) {
     for (_, child) in &living {
-        let pid = Pid::from_child(child);
-        // A paused process handles SIGTERM only after SIGCONT.
-        for signal in [Signal::TERM, Signal::CONT] {
-            if let Err(error) = process::send(pid, signal) {
-                eprintln!("eggsrun: {error:#}");
-            }
+        if let Err(error) = process::request_exit(Pid::from_child(child)) {
+            eprintln!("eggsrun: {error:#}");
         }
     }
     let begin = Instant::now();
@@ -276,7 +271,7 @@ async fn stop_children(layout: &ClusterLayout, mut living: Vec<(String, Child)>)
         });
         if begin.elapsed().as_millis() as u64 > STOP_MS {
             for (name, child) in &mut living {
-                eprintln!("eggsrun: {name} does not end: killing it");
+                eprintln!("eggsrun: {name} did not exit after SIGTERM: killing it");
                 child.kill().ok(); // it may have ended meanwhile
             }
         }
