@@ -64,11 +64,12 @@ pub(crate) struct Inner {
 }
 
 impl Client {
-    /// Connects to a cluster and fetches the cluster map from the registry.
+    /// Connects to a cluster and fetches the cluster map, within [`ClientConfig::connect_timeout`].
+    /// The client renews its credential by itself, and replaces its file.
     ///
-    /// Fails after [`ClientConfig::connect_timeout`] with [`ClientError::Unreachable`] or
-    /// [`ClientError::Deadline`]. Fails with [`ClientError::Unauthorized`] if the cluster does not
-    /// accept the credential. The client renews its credential by itself, and replaces its file.
+    /// # Errors
+    /// `NotFound` if the identity has no root named [`ClientConfig::root`]. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn connect(config: ClientConfig) -> Result<Self, ClientError> {
         let limits = ClientLimits::default();
         let rpc = eggs_rpc::Client::new(config.credentials.clone(), &config.program, limits);
@@ -146,12 +147,18 @@ impl Client {
     }
 
     /// Fetches the newest cluster map, with the fill levels of disks, and returns it.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn refresh_map(&self) -> Result<Arc<ClusterMap>, ClientError> {
         self.inner.cluster.refresh_with_fills(self.timeout).await?;
         Ok(self.inner.cluster.map())
     }
 
     /// Fetches the cluster map with the current time, and when each process and disk last reported.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn reload_map(&self) -> Result<Arc<ClusterMap>, ClientError> {
         self.inner.cluster.reload(self.timeout).await?;
         Ok(self.inner.cluster.map())
@@ -159,12 +166,18 @@ impl Client {
 
     /// Like [`Client::reload_map`]. In a cluster with more than 1,000 disks, it fetches only the
     /// changes, and the silences of collectors and of disks that are silent or not active.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn refresh_silences(&self) -> Result<Arc<ClusterMap>, ClientError> {
         self.inner.cluster.refresh_silences(self.timeout).await?;
         Ok(self.inner.cluster.map())
     }
 
     /// Fetches the latencies and errors of all disks, in the order of their ids.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn disk_conditions(
         &self,
     ) -> Result<Vec<eggs_proto::registry::DiskCondition>, ClientError> {

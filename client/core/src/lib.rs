@@ -43,10 +43,24 @@
 //! [`blocking`] is for programs without an async runtime.
 //!
 //! # Errors
+//! Calls return [`ClientError`]. Each call lists its own errors, where a bare name such as
+//! `NotFound` is a [`Refusal`] in [`ClientError::Refused`]. These are common to all requests:
 //!
-//! Every operation returns [`ClientError`]. [`ClientError::is_retryable`] tells temporary failures
-//! from permanent ones. [`ClientError::errno`] maps an error to the number a system call would
-//! return.
+//! | error | cause | has a change happened? |
+//! |---|---|---|
+//! | [`ClientError::Unreachable`], [`ClientError::Deadline`] | time-out | unknown |
+//! | [`ClientError::Unauthorized`] | expired, revoked or foreign credential | unknown |
+//! | [`ClientError::Protocol`] | a bug, or an incompatible server | unknown |
+//! | `Denied`, `Forbidden` | the identity or the role lacks the right | no |
+//! | `Locked` | a transaction has held the name until the time-out | no |
+//! | `MetadataFull` | the metadata disks have no space for the change | no |
+//!
+//! The client retries by itself until the time-out, and the servers apply such a request at most
+//! once. A retry by the caller is a new request, and the first one may still take effect. *A retry
+//! is safe* means that both together have the effect of one.
+//!
+//! [`ClientError::is_retryable`] says whether a retry can succeed, not whether it is safe.
+//! [`ClientError::errno`] returns the number that a system call would report.
 //!
 //! # Limits
 //!
@@ -88,6 +102,8 @@
 //!
 //! **Invariant:** the client repeats a change under the same request id until it knows the answer.
 //! So the change happens at most once.
+
+#![warn(clippy::missing_errors_doc)]
 
 pub mod blocking;
 #[cfg(feature = "bugs")]

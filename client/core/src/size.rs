@@ -2,7 +2,8 @@
 
 /// Parses a size in bytes such as `4096`, `64K`, `20M` or `1.5G`. Suffixes are powers of 1,024.
 ///
-/// The error is a message for the user.
+/// # Errors
+/// A message for the user if the text is not a size.
 pub fn parse_size(text: &str) -> Result<u64, String> {
     let size = parse_size::Config::new()
         .with_binary()

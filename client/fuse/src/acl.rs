@@ -1,4 +1,4 @@
-//! ACLs that say no more than the permission bits. `tar --acls` and other tools set them when they
+//! ACLs that are equivalent to permission bits. `tar --acls` and other tools set them when they
 //! restore a file. Other ACLs are not supported. See acl(5) for the entries.
 
 const VERSION: u32 = 2;
@@ -6,7 +6,7 @@ const ENTRY_BYTES: usize = 8;
 /// Tags of the owner, the group and all others.
 const TAGS: [u16; 3] = [0x01, 0x04, 0x20];
 
-/// The permission bits that an ACL stands for, as the kernel passes it. `None` if it names users or
+/// The permission bits that equal an ACL, as the kernel passes it. `None` if it names users or
 /// groups.
 pub fn permissions(acl: &[u8]) -> Option<u32> {
     let (version, entries) = acl.split_first_chunk::<4>()?;

@@ -41,8 +41,8 @@ pub(crate) fn entry_attr(seen: &SeenAttributes) -> FileAttr {
     }
 }
 
-/// How long the kernel may use what a lease guarantees for this long. A paused mount leaves nothing
-/// stale, because the time-out ends by itself.
+/// The kernel's cache time-out for the remaining time of a lease. It expires without help, so a
+/// paused mount leaves no stale entries.
 const fn time_out(guaranteed: Duration) -> Duration {
     guaranteed.saturating_sub(LEASE_MARGIN)
 }
@@ -143,7 +143,7 @@ pub(crate) fn answer_attributes(
     }
 }
 
-/// Answers with what was made.
+/// Answers with a new inode. The kernel must not cache its entry.
 pub(crate) fn answer_made(reply: ReplyEntry, outcome: FsResult<SeenAttributes>) {
     match outcome {
         Ok(made) => reply.entry(&Duration::ZERO, &entry_attr(&made), GENERATION),

@@ -64,14 +64,14 @@ pub fn further_node(inode: InodeId, number: u64) -> INodeNo {
     INodeNo(node(inode).0 | number << INODE_BITS)
 }
 
-/// A number of 32 bits for programs that know no others, never 0. Files that one shard made one
+/// A nonzero number for programs that need 32-bit inode numbers. Files that one shard made one
 /// after the other have different ones.
 pub const fn short_number(node: INodeNo) -> INodeNo {
     let folded = node.0 as u32 ^ (node.0 >> 32) as u32;
     INodeNo(if folded == 0 { 1 } else { folded as u64 })
 }
 
-/// The inode that the kernel means.
+/// The inode of a FUSE node id.
 pub fn inode(node: INodeNo) -> FsResult<InodeId> {
     if node == INodeNo::ROOT {
         return Ok(InodeId::ROOT);
@@ -116,7 +116,7 @@ pub fn file_attr(attributes: &Attributes) -> FileAttr {
         nlink: attributes.links,
         uid: attributes.uid,
         gid: attributes.gid,
-        rdev: device as u32, // it came as one
+        rdev: device as u32, // `mknod` passed it as u32
         blksize: IO_BYTES,
         flags: 0,
     }
@@ -139,7 +139,7 @@ pub fn system_time(time: FileTime) -> SystemTime {
     }
 }
 
-/// A time from the kernel; what is too far away becomes the end of time.
+/// A time from the kernel; times that are out of range saturate.
 pub fn file_time(time: SystemTime) -> FileTime {
     let nanos = |distance: Duration| i64::try_from(distance.as_nanos()).unwrap_or(i64::MAX);
     FileTime(match time.duration_since(UNIX_EPOCH) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use eggs_client::{CacheStatistics, ReadCache};
 use eggs_obs::metric_table;
 
-/// Between looks at the cache.
+/// The interval between two updates of the metrics.
 const LOOK: Duration = Duration::from_secs(2);
 
 metric_table! {
@@ -24,7 +24,7 @@ metric_table! {
     }
 }
 
-/// Shows what a cache does, for as long as the process lives.
+/// Copies the counters of a cache into the metrics, for as long as the process lives.
 pub async fn show_cache(metrics: CacheMetrics, cache: ReadCache) {
     let mut shown = CacheStatistics::default();
     loop {

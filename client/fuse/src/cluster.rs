@@ -21,7 +21,7 @@ pub(crate) struct RenameRequest {
     pub(crate) replace: Replace,
 }
 
-/// How much fits, for `statfs`.
+/// Capacity and free space, for `statfs`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FreeSpace {
     /// Bytes on all disks, or the limit of a quota.
@@ -82,7 +82,7 @@ impl Cluster {
     }
 }
 
-/// What was just made, without asking for it: the kernel does not keep it.
+/// The attributes of a new inode, computed without a request. The kernel does not cache them.
 pub(crate) fn made(inode: InodeId, size: usize, new: NewAttributes) -> Attributes {
     let time = now();
     Attributes {
@@ -128,7 +128,7 @@ impl Cluster {
         })
     }
 
-    /// For how long no other client changes what a name stands for.
+    /// For how long no other client changes what a name refers to.
     pub(crate) fn name_lasts(&self, place: &EntryName, inode: Option<InodeId>) -> Duration {
         (self.client).name_lasts(self.inside(place.dir), &place.name, inode)
     }

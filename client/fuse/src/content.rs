@@ -386,7 +386,7 @@ async fn write_sparsely(
     Ok(())
 }
 
-/// Appends zeros, after which none are missing.
+/// Appends the pending zeros as a hole, and resets their count.
 async fn write_zeros(writer: &mut FileWriter, zeros: &mut u64) -> FsResult<()> {
     match std::mem::take(zeros) {
         0 => Ok(()),

@@ -1,7 +1,7 @@
 //! Reading a directory piece by piece, in constant memory.
 //!
 //! The offset of an entry is the hash of its name, so that it stays valid while entries come and
-//! go; 1 and 2 stand for `.` and `..`. Names with equal hashes are told apart by what the handle
+//! go; 1 and 2 refer to `.` and `..`. Names with equal hashes are told apart by what the handle
 //! remembers.
 //!
 //! Files that only this mount knows are merged in at their places.
@@ -23,7 +23,7 @@ const AFTER_DOTS: u64 = 2;
 
 /// An open directory.
 pub struct OpenDirectory {
-    /// Which.
+    /// Its inode.
     pub dir: InodeId,
     /// What `..` shows.
     pub parent: InodeId,
@@ -35,7 +35,7 @@ struct Cursor {
     /// Offset of the entry before the first buffered one.
     position: u64,
     buffered: VecDeque<ListEntry>,
-    /// Where to fetch on.
+    /// The position of the next page.
     after: Option<DirectoryCursor>,
     finished: bool,
 }
@@ -133,7 +133,7 @@ impl Cursor {
         Ok(())
     }
 
-    /// Adds the files that only this mount knows to what was fetched from a place on.
+    /// Adds the files that only this mount knows to the page that begins after `from`.
     fn merge(&mut self, mut written: Vec<ListEntry>, from: Option<&DirectoryCursor>) {
         written.retain(|new| {
             let begun = from.is_none_or(|from| is_after(new, from));

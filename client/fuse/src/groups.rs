@@ -16,7 +16,7 @@ use crate::errno::FsResult;
 pub struct InheritedGroups(Mutex<HashMap<InodeId, Option<u32>>>);
 
 impl InheritedGroups {
-    /// The kernel was told attributes. Ignores what is no directory.
+    /// Records the group of a directory whose attributes the kernel receives. Ignores other inodes.
     pub fn note(&self, attributes: &Attributes) {
         if attributes.inode.is_directory() {
             let group = (attributes.mode & libc::S_ISGID != 0).then_some(attributes.gid);

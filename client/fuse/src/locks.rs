@@ -26,7 +26,7 @@ pub(crate) struct LockedRanges {
     pub(crate) is_lost: bool,
 }
 
-/// The turn at the locks of one file. Without a lock and a further user, the entry goes with it.
+/// Exclusive access to the locks of one file. The last user removes the entry if it is empty.
 pub(crate) struct LocksTurn<'a> {
     locks: &'a MountLocks,
     file: InodeId,

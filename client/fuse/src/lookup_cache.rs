@@ -1,4 +1,4 @@
-//! What a lookup found, for the questions that follow it.
+//! Keeps the result of a LOOKUP for the GETATTR requests of the same system call.
 //!
 //! Without a lease, the kernel asks for the attributes of what it has just looked up again,
 //! within the same system call: once for a file, twice for a directory in which it creates one. The
@@ -15,9 +15,9 @@ use std::time::{Duration, Instant};
 use eggs_proto::{Attributes, InodeId};
 use parking_lot::Mutex;
 
-/// Longest time between the two questions of one system call.
+/// Longest time between LOOKUP and GETATTR of one system call.
 const AGE_MAX: Duration = Duration::from_millis(2);
-/// Threads remembered; with more, all are forgotten, which costs them one question each.
+/// Maximum number of threads. Beyond it the cache is emptied, which costs each one a request.
 const THREADS_MAX: usize = 4096;
 
 /// The latest lookup of each thread.
@@ -25,8 +25,8 @@ const THREADS_MAX: usize = 4096;
 pub struct LookupCache(Mutex<HashMap<u32, (Attributes, Instant)>>);
 
 impl LookupCache {
-    /// A thread was told these attributes. Threads out of sight all have the number 0, and cannot
-    /// be told apart.
+    /// Records the result of a thread's lookup. Skips threads outside the mount's PID namespace,
+    /// which all have the number 0.
     pub fn put(&self, thread: u32, attributes: Attributes) {
         if thread == 0 {
             return;
@@ -38,7 +38,7 @@ impl LookupCache {
         recent.insert(thread, (attributes, Instant::now()));
     }
 
-    /// What the thread was just told about this inode.
+    /// Returns the result of the thread's last lookup, if that is recent and found this inode.
     pub fn get(&self, thread: u32, inode: InodeId) -> Option<Attributes> {
         let mut recent = self.0.lock();
         let (attributes, when) = *recent.get(&thread)?;

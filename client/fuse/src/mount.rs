@@ -20,7 +20,7 @@ use crate::kernel_queue::KernelQueue;
 
 /// How long a mount point may take to answer.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
-/// Dead mounts stacked on one mount point that are cleared away.
+/// Maximum number of stale mounts that the process removes from its mount point.
 const DEAD_MAX: usize = 16;
 /// How much the kernel reads ahead, in KiB; its own limit for FUSE is 128. A random fault in a
 /// mapping fetches this much, too. The client reads further ahead when a program reads in order.
@@ -59,7 +59,7 @@ pub enum MountError {
     #[error("an EggsFS is mounted at {} already: unmount it with `umount {}`", .0.display(), .0.display())]
     AlreadyMounted(PathBuf),
     /// The mounted file system does not answer.
-    #[error("what is mounted at {} does not answer: remove it with `umount -l {}`", .0.display(), .0.display())]
+    #[error("the file system mounted at {} does not respond: remove it with `umount -l {}`", .0.display(), .0.display())]
     Hung(PathBuf),
     /// The kernel refused.
     #[error("cannot mount at {}: {source}", point.display())]
@@ -136,7 +136,7 @@ fn config(access: Access) -> Config {
         Access::Owner => SessionACL::Owner,
         Access::All => SessionACL::All,
     };
-    config.n_threads = Some(1); // the order of requests is the order of marking
+    config.n_threads = Some(1); // the publish barrier needs requests in the kernel's order
     config
 }
 
@@ -150,7 +150,7 @@ impl Mount {
     pub async fn ended(&mut self) -> io::Result<()> {
         match (&mut self.ended).await {
             Ok(result) => result,
-            Err(_) => Err(io::Error::other("the thread that reads requests is gone")),
+            Err(_) => Err(io::Error::other("the thread that reads requests panicked")),
         }
     }
 
@@ -160,7 +160,7 @@ impl Mount {
         let asked = tokio::task::spawn_blocking(move || std::fs::metadata(point).map(drop));
         match asked.await {
             Ok(result) => result,
-            Err(_) => Err(io::Error::other("the check of the mount did not end")),
+            Err(_) => Err(io::Error::other("the check of the mount was cancelled")),
         }
     }
 
@@ -170,7 +170,7 @@ impl Mount {
         let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
         let stored = tokio::time::timeout(patience, self.fs.store_open_files()).await;
         if stored.is_err() {
-            tracing::warn!("the cluster does not answer: what was not closed or synced is lost");
+            tracing::warn!("the cluster does not answer: unsynced writes to open files are lost");
         }
         let _ = tokio::time::timeout(patience, self.fs.unlock_all()).await;
     }
@@ -182,9 +182,9 @@ impl Mount {
         self.tasks.close();
         let _ = tokio::time::timeout(patience, self.tasks.wait()).await;
         if let Err(error) = self.unmounter.unmount() {
-            tracing::warn!(point = %self.point.display(), %error, "in use, unmounting lazily");
+            tracing::warn!(point = %self.point.display(), %error, "the mount is in use, unmounting lazily");
             if let Err(error) = unmount(&self.point, UnmountFlags::DETACH) {
-                tracing::warn!(point = %self.point.display(), %error, "not unmounted");
+                tracing::warn!(point = %self.point.display(), %error, "cannot unmount; run `umount -l` on the mount point");
             }
         } else {
             let _ = tokio::time::timeout(Duration::from_secs(1), self.ended()).await;
@@ -223,7 +223,7 @@ fn prepare(point: &Path) -> Result<(), MountError> {
     }
 }
 
-/// `None` if it takes too long; its thread is left behind then.
+/// Runs a call that may hang on a dead mount. After the time-out, abandons its thread.
 fn answer<T: Send + 'static>(ask: impl FnOnce() -> T + Send + 'static) -> Option<T> {
     let (sender, receiver) = mpsc::channel();
     thread::spawn(move || drop(sender.send(ask())));

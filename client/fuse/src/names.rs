@@ -47,7 +47,7 @@ impl NameTable {
         self.inodes.get_mut(&inode(id).ok()?)
     }
 
-    /// The kernel was told that `place` stands for a node, and counts a reference.
+    /// The kernel was told that `place` refers to a node, and counts a reference.
     pub(crate) fn looked_up(&mut self, place: EntryName, seen: &SeenAttributes) {
         let Ok(inode) = inode(seen.node) else { return };
         self.referenced(seen.node);
@@ -169,7 +169,7 @@ impl NameTable {
         }
     }
 
-    /// The place stands for no inode now.
+    /// The place refers to no inode now.
     fn removed(&mut self, place: &EntryName) {
         if let Some(inode) = self.places.remove(place)
             && let Some(known) = self.inodes.get_mut(&inode)

@@ -33,9 +33,9 @@ pub(crate) struct FileNode {
     pub(crate) id: INodeNo,
     /// What requests can learn without waiting for a store. Never held across an await.
     pub(crate) view: Mutex<NodeView>,
-    /// Its turn is first come, first served, so requests act in the order in which they asked.
+    /// The mutex is fair, so requests act on the file in the order of their arrival.
     state: Arc<tokio::sync::Mutex<Option<FileState>>>,
-    /// Set while an append has the turn that has taken longer than [`WAIT_MAX`].
+    /// Set while an append has held the mutex for longer than [`WAIT_MAX`].
     pub(crate) is_stalled: tokio::sync::watch::Sender<bool>,
     /// Whether the kernel may have pages of other content.
     pub(crate) is_outdated: AtomicBool,
@@ -71,7 +71,7 @@ pub(crate) struct FileState {
     pub(crate) draft: Option<KeptDraft>,
     /// The time that the next store gives the content.
     pub(crate) mtime: Option<FileTime>,
-    /// Those of a new file.
+    /// The extended attributes of a new file, until it is first stored.
     pub(crate) xattrs: Xattrs,
     /// Whether a new file has reserved its own name.
     pub(crate) is_exclusive: bool,
@@ -85,13 +85,13 @@ pub(crate) struct FileState {
     pub(crate) split_write: Option<Instant>,
     /// Whether a task is going to store the appended bytes.
     pub(crate) stores_soon: bool,
-    /// Whether that has failed, and no program was told yet.
+    /// Whether that task has failed. The next write then stores again, and gets the error.
     pub(crate) has_failed: bool,
     /// Keeps later requests waiting while the last close is carried out.
     pub(crate) closing: Option<PublishGate>,
 }
 
-/// The turn at an open file.
+/// Exclusive access to the state of an open file.
 pub(crate) type LockedFile = tokio::sync::OwnedMappedMutexGuard<Option<FileState>, FileState>;
 
 impl FileNode {
@@ -106,19 +106,19 @@ impl FileNode {
         }
     }
 
-    /// Waits for the turn. The state is `None` until an open has loaded it.
+    /// Locks the state. It is `None` until an open has loaded it.
     pub(crate) async fn lock_slot(&self) -> OwnedMutexGuard<Option<FileState>> {
         let queued_in = {
             let view = self.view.lock();
             view.loan.clone().filter(|_| view.is_queued)
         };
         if let Some(loan) = queued_in {
-            loan.hurry(); // the turn is taken until the batch is answered
+            loan.hurry(); // the state stays locked until the batch is answered
         }
         self.state.clone().lock_owned().await
     }
 
-    /// Waits for the turn at a loaded file. Fails while an append waits for the cluster in vain.
+    /// Locks the state of a loaded file. Fails with `EIO` while a stalled append holds it.
     pub(crate) async fn lock(&self) -> FsResult<LockedFile> {
         let mut stalled = self.is_stalled.subscribe();
         tokio::select! {

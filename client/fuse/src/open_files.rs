@@ -45,7 +45,7 @@ impl OpenFiles {
         }))
     }
 
-    /// Counts a user of a node. It stands for `inode` if it is not open yet.
+    /// Counts a user of a node. It refers to `inode` if it is not open yet.
     pub(crate) fn acquire(&self, id: INodeNo, inode: InodeId) -> Arc<FileNode> {
         let tables = &mut *self.0.lock();
         let used = tables.nodes.entry(id).or_insert_with(|| {
@@ -58,7 +58,7 @@ impl OpenFiles {
         used.node.clone()
     }
 
-    /// Counts a user less. Returns true if it was the last one.
+    /// Drops a user of a node. Returns true if it was the last one.
     pub(crate) fn release(&self, node: &FileNode) -> bool {
         let mut tables = self.0.lock();
         let Some(used) = tables.nodes.get_mut(&node.id) else {
@@ -149,12 +149,12 @@ impl OpenFiles {
         seen.collect()
     }
 
-    /// The number of these files.
+    /// The number of new files in a directory.
     pub(crate) fn new_count(&self, dir: InodeId) -> usize {
         self.0.lock().new_files.get(&dir).map_or(0, BTreeMap::len)
     }
 
-    /// Those that rely on the loan of the directory.
+    /// The new files of a directory that rely on its loan.
     pub(crate) fn lent_nodes(&self, dir: InodeId) -> Vec<Arc<FileNode>> {
         let tables = self.0.lock();
         let files = tables.new_files.get(&dir).into_iter().flatten();
@@ -162,7 +162,7 @@ impl OpenFiles {
         lent.map(|(_, node)| node.clone()).collect()
     }
 
-    /// When the newest of them was created.
+    /// When the latest new file of a directory was created.
     pub(crate) fn last_creation(&self, dir: InodeId) -> Option<FileTime> {
         let tables = self.0.lock();
         let files = tables.new_files.get(&dir)?.values();

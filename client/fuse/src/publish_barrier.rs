@@ -11,7 +11,7 @@ use eggs_proto::InodeId;
 use parking_lot::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// All closed gates by what they bar.
+/// The publications in progress, by the inodes that they block.
 #[derive(Clone, Debug, Default)]
 pub struct PublishBarrier(Arc<Mutex<HashMap<InodeId, Vec<CancellationToken>>>>);
 
@@ -28,7 +28,7 @@ pub struct PublishGate {
 pub struct BarrierWait(Vec<CancellationToken>);
 
 impl PublishBarrier {
-    /// Bars a directory and a file.
+    /// Blocks later requests for these inodes until the gate is dropped.
     pub fn close(&self, bars: impl IntoIterator<Item = InodeId>) -> PublishGate {
         let bars = Vec::from_iter(bars);
         let token = CancellationToken::new();

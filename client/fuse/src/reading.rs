@@ -19,7 +19,7 @@ const REPEAT_MAX: Duration = Duration::from_millis(500);
 /// Most failures remembered: readahead is split into few requests.
 const FAILURES_MAX: usize = 16;
 
-/// The reading of one handle.
+/// The readahead state and the recent read errors of one handle.
 #[derive(Default)]
 pub(crate) struct HandleReader {
     own: Mutex<Option<Arc<FileReader>>>,

@@ -42,8 +42,8 @@ impl From<Errno> for StepError {
 type StepResult<T> = Result<T, StepError>;
 
 impl FileSystem {
-    /// Executes all steps that are due. If an append takes too long, this fails and the append goes
-    /// on with the turn at the file.
+    /// Executes all steps that are due. If an append takes too long, this fails, and the append
+    /// continues in the background with the file locked.
     pub(crate) async fn settle(
         self: &Arc<Self>,
         node: &Arc<FileNode>,
@@ -107,7 +107,7 @@ impl FileSystem {
         failure.map_or(Ok(file), Err)
     }
 
-    /// Brings what the mount keeps beside the core in line with it.
+    /// Updates content, draft, name and view of a file after its state machine has changed.
     fn note_state(&self, node: &FileNode, file: &mut FileState) {
         if file.core.unsaved().is_none() {
             file.content.clear();
@@ -386,7 +386,7 @@ impl FileSystem {
     }
 
     /// Makes the kernel drop the pages of a node if they are of other content. That waits for reads
-    /// under way, so the caller has no turn at the file and answers no read or write of it.
+    /// under way, so the caller must not lock the file, nor be answering a read or write of it.
     pub(crate) async fn drop_outdated_pages(&self, node: &FileNode) {
         let _dropping = node.dropping_pages.lock().await;
         if node.is_outdated.swap(false, Ordering::AcqRel) {

@@ -15,7 +15,7 @@ use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
-/// So many files are fetched ahead of a walk.
+/// The number of files that the mount prefetches for a walk.
 const AHEAD: usize = 4;
 /// Larger files are not fetched ahead, in bytes.
 const FILE_BYTES_MAX: u64 = 512 << 10;

@@ -22,14 +22,14 @@ pub enum XattrNamespace {
     User,
     /// Kept, for administrators; the kernel checks that, but not for lists.
     Trusted,
-    /// There never is one.
+    /// Never stored, so reads return `ENODATA`.
     Security,
     /// Not supported.
     Other,
 }
 
 impl XattrNamespace {
-    /// That of a name.
+    /// Returns the namespace of a name.
     pub fn of(name: &[u8]) -> Self {
         let belongs = |prefix: &[u8]| name.starts_with(prefix) && name.len() > prefix.len();
         if belongs(b"user.") {
@@ -43,7 +43,7 @@ impl XattrNamespace {
         }
     }
 
-    /// A name of which the value is asked for.
+    /// Checks a name for `getxattr`.
     pub fn readable(name: &[u8]) -> FsResult<XattrName> {
         match Self::of(name) {
             Self::User | Self::Trusted => xattr_name(name),
@@ -52,7 +52,7 @@ impl XattrNamespace {
         }
     }
 
-    /// A name to be set or removed.
+    /// Checks a name for `setxattr` or `removexattr`.
     pub fn writable(name: &[u8]) -> FsResult<XattrName> {
         match Self::of(name) {
             Self::User | Self::Trusted => xattr_name(name),
@@ -92,7 +92,7 @@ pub fn list<'a>(names: impl Iterator<Item = &'a XattrName>, uid: u32) -> Vec<u8>
     list
 }
 
-/// Sets one of a file being written, by the rules of the servers.
+/// Sets an attribute of a new file in memory, with the same checks as a shard.
 pub fn set(all: &mut Xattrs, xattr: Xattr, mode: XattrMode) -> FsResult<()> {
     let Xattr { name, value } = xattr;
     if value.len() > XATTR_VALUE_BYTES_MAX {

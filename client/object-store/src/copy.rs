@@ -7,8 +7,11 @@ use crate::object_error::{failed, leads_nowhere};
 use crate::{BadKey, FoundObject, ObjectError, ObjectKey, ObjectTree, PutCondition};
 
 impl ObjectTree {
-    /// Writes an object of this cluster once more under a key of this tree, with its properties and
-    /// digests.
+    /// Copies an object of this cluster to a key of this tree, with its properties and digests.
+    ///
+    /// # Errors
+    /// As [`crate::ObjectWriter::finish`], with the same rules for a retry, and `NotFound` if the
+    /// source was collected.
     pub async fn copy(
         &self,
         mut from: FoundObject,
@@ -24,8 +27,12 @@ impl ObjectTree {
         writer.finish(condition).await
     }
 
-    /// Gives an object another key, in one step: readers see it under exactly one of them.
-    /// `Replace::Never` refuses a key that is taken. Neither key may end with `/`.
+    /// Renames an object atomically: readers see it under exactly one of the keys.
+    ///
+    /// # Errors
+    /// `NotFound` without a source, `Exists` if the target is taken under `Replace::Never`,
+    /// `BadKey` if a key ends with `/`. Also the [common errors](crate#errors). A retry is safe,
+    /// but fails with `NotFound` if the first attempt succeeded.
     pub async fn rename(
         &self,
         from: &ObjectKey,

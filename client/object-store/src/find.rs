@@ -98,12 +98,18 @@ impl FoundObject {
 }
 
 impl ObjectTree {
-    /// The object that has a key now. Fails with `NotFound` if there is none.
+    /// The object that has a key now.
+    ///
+    /// # Errors
+    /// `NotFound` if there is none. Also the [common errors](crate#errors). A retry is safe.
     pub async fn find(&self, key: &ObjectKey) -> Result<FoundObject, ObjectError> {
         self.current(key).await?.ok_or_else(|| key.missing())
     }
 
     /// The object that has a key now, if there is one.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn current(&self, key: &ObjectKey) -> Result<Option<FoundObject>, ObjectError> {
         let find = async {
             let dentry = self.client.descend(self.root, &key.names()).await?;
@@ -126,14 +132,22 @@ impl ObjectTree {
         }
     }
 
-    /// Opens the file of an object. If the file has grown since, the reader has more bytes than
-    /// the object.
+    /// Opens the file of an object. If the file has grown since, the reader has more bytes than the
+    /// object.
+    ///
+    /// # Errors
+    /// `NotFound` if the version was collected. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn read(&self, object: &FoundObject) -> Result<Arc<FileReader>, ObjectError> {
         let opened = self.client.open_version(object.inode, object.version.id);
         opened.await.map_err(|error| object.error(error))
     }
 
     /// Streams a range of the bytes of an object. The range must be within the object.
+    ///
+    /// # Errors
+    /// `NotFound` if the version was collected. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn stream(
         &self,
         object: &FoundObject,

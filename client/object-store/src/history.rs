@@ -105,6 +105,9 @@ fn merge(
 impl ObjectTree {
     /// The versions of a key. Without versioning, these are all old versions that the policy still
     /// keeps. Of more than 65,536 old ones, the oldest are returned.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn history(&self, key: &ObjectKey) -> Result<KeyHistory, ObjectError> {
         let before = self.current(key).await?;
         let dir = self.directory(key.directories()).await;
@@ -133,6 +136,9 @@ impl ObjectTree {
     }
 
     /// Describes entries of the history of a key. Leaves out those that were collected meanwhile.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn resolve(
         &self,
         key: &str,
@@ -177,6 +183,9 @@ impl ObjectTree {
     }
 
     /// Finds the version or marker with an id, and its position in a history.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn locate(
         &self,
         history: &KeyHistory,
@@ -207,6 +216,9 @@ impl ObjectTree {
     }
 
     /// The version or marker of a key that has an id. Without versioning, `null` is the only id.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn version(
         &self,
         key: &ObjectKey,
@@ -225,8 +237,12 @@ impl ObjectTree {
         }
     }
 
-    /// The object that has a key, or had it and is still kept. `NotFound` for a version of another
-    /// key. If its file has grown since, the object is the beginning of the file.
+    /// Finds a current or old version of a key. If its file has grown since, the object is the
+    /// beginning of the file.
+    ///
+    /// # Errors
+    /// `NotFound` if the key has no such version. Also the [common errors](crate#errors). A retry
+    /// is safe.
     pub async fn find_version(
         &self,
         key: &ObjectKey,

@@ -40,6 +40,9 @@ pub enum BadKey {
 
 impl ObjectKey {
     /// Checks a key: parts of 1 to 255 bytes, none of them `.` or `..`.
+    ///
+    /// # Errors
+    /// `BadKey` with the rule that the text breaks.
     pub fn new(text: &str) -> Result<Self, ObjectError> {
         Self::check(text).map_err(|why| ObjectError::BadKey {
             key: text.to_owned(),

@@ -106,12 +106,18 @@ enum WalkStep {
 
 impl ObjectTree {
     /// Begins a listing.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn list(&self, listing: KeyListing<'_>) -> Result<KeyWalk, ObjectError> {
         self.walk(listing, NameScope::Current).await
     }
 
     /// Begins a listing of versions. With versioning, it has a [`KeyEntry::History`] for each key
     /// of a file that has a version or a marker.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn list_versions(&self, listing: KeyListing<'_>) -> Result<KeyWalk, ObjectError> {
         match self.versioning {
             Versioning::Off => self.list(listing).await,
@@ -145,6 +151,10 @@ impl ObjectTree {
 
 impl KeyWalk {
     /// The next entry; `None` at the end.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). To retry, begin a new listing after the last key:
+    /// this one would skip entries.
     pub async fn next(&mut self) -> Result<Option<KeyEntry>, ObjectError> {
         let mut passed = 0;
         while let Some(entry) = self.walk.next().await? {

@@ -36,6 +36,18 @@
 //! **Invariant:** an object becomes visible whole, under its key, or not at all.
 //!
 //! **Invariant:** of all clients that create a key, or replace the same version of it, one wins.
+//!
+//! # Errors
+//!
+//! Each call lists its own variants of [`ObjectError`]. Any call that sends a request can return
+//! `Failed`, with one of the [common errors](eggs_client#errors) of the client. That section also
+//! explains retries. Calls that write or delete a key have three more:
+//!
+//! - `InTheWay`: `a` and `a/b` cannot both be objects. Delete the other one first.
+//! - `Contended`: other clients keep changing the key or its directory. Retry later.
+//! - `NoTree`: the directory of the tree was removed. Open the tree again.
+
+#![warn(clippy::missing_errors_doc)]
 
 mod copy;
 mod directories;

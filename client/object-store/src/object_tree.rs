@@ -70,6 +70,10 @@ pub struct ObjectTree {
 
 impl ObjectTree {
     /// Takes a directory, which must exist. Symlinks on the way to it are followed.
+    ///
+    /// # Errors
+    /// `Failed` with the error of [`Client::resolve`]. Also the [common errors](crate#errors). A
+    /// retry is safe.
     pub async fn open(client: Client, path: &str) -> Result<Self, ObjectError> {
         let found = client.resolve(path, FollowLast::Yes).await;
         let found = found.map_err(failed(&path))?;
@@ -95,12 +99,20 @@ impl ObjectTree {
 
     /// The tree of a directory in this one, which must exist: a bucket. Uploads are kept where
     /// those of this tree are. It has the versioning that the directory has at this moment.
+    ///
+    /// # Errors
+    /// `NotFound` if there is no such directory. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn subtree(&self, key: &ObjectKey) -> Result<Self, ObjectError> {
         self.enter(key).await?.with_stored_versioning().await
     }
 
     /// Begins a listing of a subtree. This saves the request for its versioning, which does not
     /// matter to current objects.
+    ///
+    /// # Errors
+    /// `NotFound` if there is no such directory. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn list_subtree(
         &self,
         key: &ObjectKey,

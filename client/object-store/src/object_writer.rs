@@ -52,6 +52,10 @@ pub struct ObjectWriter {
 
 impl ObjectTree {
     /// Begins an object. Directories that are missing are made.
+    ///
+    /// # Errors
+    /// `BadAttribute` if a property is unsupported or too large. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn begin(
         &self,
         key: &ObjectKey,
@@ -83,7 +87,12 @@ impl ObjectTree {
 }
 
 impl ObjectWriter {
-    /// Appends bytes. If the future is dropped, the first part of them may be there: `len` tells.
+    /// Appends bytes. If the future is dropped, [`ObjectWriter::len`] shows how many were appended.
+    ///
+    /// # Errors
+    /// `BadKey` beyond 4 KiB if the key ends with `/`, `Failed` with the error of
+    /// [`FileWriter::write`]. Also the [common errors](crate#errors). To retry, begin the object
+    /// again.
     pub async fn write(&mut self, bytes: &[u8]) -> Result<(), ObjectError> {
         self.prepare_for(bytes.len() as u64).await?;
         self.file.write(bytes).await.map_err(failed(&self.key))
@@ -91,6 +100,9 @@ impl ObjectWriter {
 
     /// Appends a range of an object of this cluster. Large extents that follow the policies of the
     /// target are shared instead of copied, if both are on one shard.
+    ///
+    /// # Errors
+    /// As [`ObjectWriter::write`] and [`ObjectTree::read`]. To retry, begin the object again.
     pub async fn copy_from(
         &mut self,
         object: &FoundObject,
@@ -160,13 +172,20 @@ impl ObjectWriter {
         }
     }
 
-    /// Gives it up. Dropping it does the same in the background.
+    /// Discards the object. Dropping the writer does the same in the background.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). No retry is needed, because the data expires.
     pub async fn abort(self) -> Result<(), ObjectError> {
         self.file.scrap().await.map_err(failed(&self.key))
     }
 
-    /// Makes the object visible, if the condition holds. After `Exists` or `Changed` the caller may
-    /// try another condition.
+    /// Makes the object visible, if the condition holds.
+    ///
+    /// # Errors
+    /// `Exists` or `Changed` if the condition fails; the caller may then try another one. Also the
+    /// [common errors](crate#errors). After a time-out, a retry may store a second version, or fail
+    /// its condition because the first attempt succeeded.
     pub async fn finish(&mut self, condition: PutCondition) -> Result<FoundObject, ObjectError> {
         for _ in 0..RACES_MAX {
             let finished = match self.key.is_directory() {

@@ -120,6 +120,10 @@ impl ObjectProperties {
 
 impl ObjectTree {
     /// Returns the properties of an object, and fills in its record.
+    ///
+    /// # Errors
+    /// `NotFound` if the object was collected. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn describe(
         &self,
         object: &mut FoundObject,
@@ -136,6 +140,10 @@ impl ObjectTree {
     }
 
     /// The parts of a described object, in order. It has none if it was written in one piece.
+    ///
+    /// # Errors
+    /// `NotFound` if the object was collected. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn parts_of(&self, object: &FoundObject) -> Result<Vec<PartSummary>, ObjectError> {
         let Some(count @ 1..) = object.record.as_ref().map(|record| record.digest.parts) else {
             return Ok(Vec::new());
@@ -147,6 +155,10 @@ impl ObjectTree {
     }
 
     /// Replaces all tags of an object in one step.
+    ///
+    /// # Errors
+    /// `NotFound` if the object was collected. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn set_tags(
         &self,
         object: &FoundObject,
@@ -159,6 +171,9 @@ impl ObjectTree {
 
     /// Reads a setting of this tree: JSON in the extended attribute `user.eggs.NAME` of its
     /// directory. Returns `None` if there is none, or if it is no `T`.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn setting<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ObjectError> {
         let bytes = self.xattr(self.root, &format!("user.eggs.{name}")).await;
         let bytes = bytes.map_err(failed(self))?;
@@ -166,6 +181,10 @@ impl ObjectTree {
     }
 
     /// Stores a setting of at most 64 KiB, or removes it.
+    ///
+    /// # Errors
+    /// `Failed` with the error of [`eggs_client::Client::set_xattr`]. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn set_setting<T: Serialize + Sync>(
         &self,
         name: &str,

@@ -12,8 +12,11 @@ use crate::record::RECORD;
 use crate::{FoundObject, KeyVersion, ObjectError, ObjectKey, ObjectTree, VersionId, Versioning};
 
 impl ObjectTree {
-    /// Deletes the object that has a key; it becomes an old version. Fails with `NotFound` if there
-    /// is none.
+    /// Deletes the object that has a key; it becomes an old version.
+    ///
+    /// # Errors
+    /// `NotFound` if there is none. Also the [common errors](crate#errors). A retry after a
+    /// time-out may delete a newer object of this key.
     pub async fn remove(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         for _ in 0..RACES_MAX {
             match self.unlink(key, &self.find(key).await?).await {
@@ -27,7 +30,10 @@ impl ObjectTree {
     /// Deletes a key as S3 does. A key without an object is no error. With versioning, the key gets
     /// a delete marker, whose id is returned.
     ///
-    /// With `expected`, fails with `Changed` unless the key still has the file of that object.
+    /// # Errors
+    /// `Changed` unless the key still has the file of `expected`. Also the
+    /// [common errors](crate#errors). Without `expected`, a retry after a time-out may delete a
+    /// newer object or add a second marker.
     pub async fn delete(
         &self,
         key: &ObjectKey,
@@ -66,6 +72,10 @@ impl ObjectTree {
 
     /// Deletes one version or delete marker. If it was the newest one, the one before takes its
     /// place. `eggscli undelete` can restore a version for another day.
+    ///
+    /// # Errors
+    /// `Changed` if versioning is off and the key has another object by now. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn delete_version(
         &self,
         key: &ObjectKey,

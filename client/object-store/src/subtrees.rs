@@ -10,8 +10,10 @@ use crate::{ObjectError, ObjectKey, ObjectTree, Versioning};
 const SUBTREES_MAX: usize = 100_000;
 
 impl ObjectTree {
-    /// The names of all directories in this one, in order, with the times when they were made.
-    /// Empty ones are shown. Of very many, 100,000.
+    /// Lists up to 100,000 subdirectories in order, also empty ones, with their creation times.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn subtrees(&self) -> Result<Vec<(String, FileTime)>, ObjectError> {
         let entries = self.client.list_subdirectories(self.root, SUBTREES_MAX);
         let mut found = Vec::new();
@@ -25,8 +27,12 @@ impl ObjectTree {
         Ok(found)
     }
 
-    /// Makes a directory, and those that lead to it. `Exists` if it is there, `InTheWay` if its
-    /// name is that of an object.
+    /// Creates a directory and its missing parents.
+    ///
+    /// # Errors
+    /// `Exists` if the directory exists, `InTheWay` if an object has its name. Also the
+    /// [common errors](crate#errors). A retry is safe, but fails with `Exists` if the first attempt
+    /// succeeded.
     pub async fn make_subtree(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         let dir = self.directory_for(key).await?;
         let attributes = self.owner.of_directory();
@@ -48,7 +54,12 @@ impl ObjectTree {
         }
     }
 
-    /// Removes a directory in which there are no objects and no versions. `InTheWay` if there are.
+    /// Removes a directory that has no objects and no versions.
+    ///
+    /// # Errors
+    /// `NotFound`, `InTheWay` if it has objects or versions. Also the
+    /// [common errors](crate#errors). A retry is safe, but fails with `NotFound` if the first
+    /// attempt succeeded.
     pub async fn remove_subtree(&self, key: &ObjectKey) -> Result<(), ObjectError> {
         let tree = self.subtree(key).await?;
         let dir = self.directory(key.directories()).await;

@@ -124,6 +124,10 @@ impl ObjectTree {
     ///
     /// An identity sets no policies and discards no versions. So it can only switch versioning on,
     /// and only where the policy keeps all versions already.
+    ///
+    /// # Errors
+    /// `Failed` with `Denied` if the identity may not do so. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn change_versioning(&self, change: VersioningChange) -> Result<(), ObjectError> {
         let (client, root) = (&self.client, self.root);
         let keep_all = async {

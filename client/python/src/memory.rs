@@ -80,5 +80,7 @@ fn refuse_overlap(memories: &[Memory]) -> PyResult<()> {
 }
 
 fn too_small(len: usize) -> PyErr {
-    PyValueError::new_err(format!("there is no room for {len} bytes in the buffers"))
+    PyValueError::new_err(format!(
+        "the buffers have no room for a range of {len} bytes"
+    ))
 }

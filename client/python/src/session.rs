@@ -49,7 +49,7 @@ impl Session {
         Ok(Self(client))
     }
 
-    /// The attributes of what a path stands for.
+    /// The attributes of a path.
     fn stat(&self, py: Python<'_>, path: Vec<u8>, follow: bool) -> PyResult<Status> {
         let follow = if follow {
             FollowLast::Yes

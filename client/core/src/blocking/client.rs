@@ -26,12 +26,18 @@ struct Shared {
 
 impl BlockingClient {
     /// Starts a runtime and gets the cluster map from the registry.
+    ///
+    /// # Errors
+    /// As [`Client::connect`], and the [common errors](super#errors). A retry is safe.
     pub fn connect(config: ClientConfig) -> Result<Self, BlockingError> {
         Self::start(config, None)
     }
 
     /// Like [`BlockingClient::connect`], with a check that runs on the thread of each call while it
     /// waits. When the check returns true, the call ends with [`BlockingError::Interrupted`].
+    ///
+    /// # Errors
+    /// As [`Client::connect`], and the [common errors](super#errors). A retry is safe.
     pub fn connect_interruptible(
         config: ClientConfig,
         is_over: impl Fn() -> bool + Send + Sync + 'static,
@@ -57,6 +63,10 @@ impl BlockingClient {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// # Errors
+    /// The errors of `work`, which also decide whether a retry is safe. Also the
+    /// [common errors](crate::blocking#errors).
     pub fn wait<T>(
         &self,
         work: impl AsyncFnOnce(&Client) -> Result<T, ClientError>,

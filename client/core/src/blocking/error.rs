@@ -20,7 +20,7 @@ pub enum BlockingError {
     #[error("the call was interrupted")]
     Interrupted,
     /// The file belongs to a writer of the parent process.
-    #[error("the parent process opened this file for writing: open it after the fork")]
+    #[error("the file is being written by another process: open it after the fork")]
     Forked,
     /// The threads of the runtime could not be started.
     #[error("cannot start the runtime: {0}")]

@@ -24,6 +24,9 @@ pub struct Listing {
 
 impl BlockingClient {
     /// Lists a directory. Entries that change meanwhile may be missing.
+    ///
+    /// # Errors
+    /// `NotDirectory`. Also the [common errors](crate::blocking#errors). A retry is safe.
     pub fn list(&self, path: impl AsRef<[u8]>) -> Result<Listing, BlockingError> {
         let found = self.resolve(path, FollowLast::Yes)?;
         if !found.inode.is_directory() {

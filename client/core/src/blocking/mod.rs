@@ -24,6 +24,11 @@
 //! # Ok(())
 //! # }
 //! ```
+//! # Errors
+//!
+//! Every call can fail with the [common errors](crate#errors) of the library, and with
+//! [`BlockingError::Interrupted`], which is like a time-out. Connecting can fail with
+//! [`BlockingError::Runtime`]. A call with a path has the errors of [`crate::Client::resolve`].
 //!
 //! # Threads, interruption, fork
 //!

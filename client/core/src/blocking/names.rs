@@ -11,6 +11,9 @@ use crate::path::{FollowLast, Resolved};
 
 impl BlockingClient {
     /// Resolves a path to its inode and attributes.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate::blocking#errors). A retry is safe.
     pub fn resolve(
         &self,
         path: impl AsRef<[u8]>,
@@ -20,6 +23,10 @@ impl BlockingClient {
     }
 
     /// The target of a symlink.
+    ///
+    /// # Errors
+    /// `Invalid` if the path is not a symlink. Also the [common errors](crate::blocking#errors). A
+    /// retry is safe.
     pub fn read_link(&self, path: impl AsRef<[u8]>) -> Result<Vec<u8>, BlockingError> {
         self.wait(async |client| {
             let found = client.resolve(path, FollowLast::No).await?;
@@ -29,6 +36,10 @@ impl BlockingClient {
 
     /// Makes an empty directory that belongs to this process's user. The directory above must
     /// exist.
+    ///
+    /// # Errors
+    /// `Exists`, `QuotaExceeded`. Also the [common errors](crate::blocking#errors). A retry is
+    /// safe, but fails with `Exists` if the first attempt succeeded.
     pub fn make_directory(&self, path: impl AsRef<[u8]>, mode: u32) -> Result<(), BlockingError> {
         self.wait(async |client| {
             let new = client.parent_of(path).await?;
@@ -40,6 +51,10 @@ impl BlockingClient {
     }
 
     /// Deletes a file or symlink, which becomes a snapshot.
+    ///
+    /// # Errors
+    /// `IsDirectory`. Also the [common errors](crate::blocking#errors). A retry after a time-out
+    /// may delete a newer file of this name.
     pub fn remove_file(&self, path: impl AsRef<[u8]>) -> Result<(), BlockingError> {
         self.wait(async |client| {
             let entry = client.parent_of(path).await?;
@@ -51,6 +66,10 @@ impl BlockingClient {
     }
 
     /// Removes an empty directory, which becomes a snapshot.
+    ///
+    /// # Errors
+    /// `NotEmpty`. Also the [common errors](crate::blocking#errors). A retry is safe, but fails
+    /// with `NotFound` if the first attempt succeeded.
     pub fn remove_directory(&self, path: impl AsRef<[u8]>) -> Result<(), BlockingError> {
         self.wait(async |client| {
             let new = client.parent_of(path).await?;
@@ -59,6 +78,9 @@ impl BlockingClient {
     }
 
     /// Renames `source` to `target`, atomically for all clients.
+    ///
+    /// # Errors
+    /// As [`crate::Client::rename`]. After a time-out, look both paths up before a retry.
     pub fn rename(
         &self,
         source: impl AsRef<[u8]>,

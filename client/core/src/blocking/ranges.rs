@@ -43,6 +43,9 @@ impl BlockingClient {
     /// an error the memory holds a part of the bytes.
     ///
     /// The time-out of the client holds for each piece of up to 4 MiB.
+    ///
+    /// # Errors
+    /// As [`FileReader::read_at`]. A retry is safe.
     pub fn read_many(&self, ranges: Vec<RangeRead<'_>>) -> Result<Vec<usize>, BlockingError> {
         let mut lens = vec![0; ranges.len()];
         let mut pieces = Vec::with_capacity(ranges.len());

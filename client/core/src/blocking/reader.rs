@@ -32,6 +32,9 @@ pub struct BlockingReader {
 
 impl BlockingClient {
     /// Opens a file for reading.
+    ///
+    /// # Errors
+    /// `IsDirectory`. Also the [common errors](crate::blocking#errors). A retry is safe.
     pub fn open(&self, path: impl AsRef<[u8]>) -> Result<BlockingReader, BlockingError> {
         let reader = self.wait(async |client| open_path(client, path.as_ref()).await)?;
         Ok(BlockingReader::new(self, reader))
@@ -39,6 +42,9 @@ impl BlockingClient {
 
     /// Opens the content that another reader has, also after a rename or a replacement. Sends no
     /// request. Reads fail once the collector has erased that version.
+    ///
+    /// # Errors
+    /// As [`BlockingClient::connect`], only in a forked process. A retry is safe.
     pub fn reopen(
         &self,
         file: InodeId,
@@ -49,6 +55,9 @@ impl BlockingClient {
     }
 
     /// Opens many files, 64 at a time. Stops at the first error, and returns the index of its file.
+    ///
+    /// # Errors
+    /// As [`BlockingClient::open`]. A retry is safe.
     pub fn open_many<P: AsRef<[u8]>>(
         &self,
         paths: &[P],
@@ -100,6 +109,9 @@ impl BlockingReader {
 
     /// Reads at an offset. Returns the number of bytes, which is less than requested only at the
     /// end of the file. Does not move the position.
+    ///
+    /// # Errors
+    /// As [`FileReader::read_at`]. A retry is safe.
     pub fn read_at(&self, offset: u64, into: &mut [u8]) -> Result<usize, BlockingError> {
         let range = RangeRead {
             file: self,

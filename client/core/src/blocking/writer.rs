@@ -120,6 +120,10 @@ impl WrittenFile {
 
 impl BlockingClient {
     /// Starts a file. A new name gets the owner of this process and the permissions `mode`.
+    ///
+    /// # Errors
+    /// `IsDirectory`, `Exists` with [`OpenMode::New`]. Also the
+    /// [common errors](crate::blocking#errors). A retry is safe.
     pub fn create(
         &self,
         path: impl AsRef<[u8]>,
@@ -157,6 +161,9 @@ impl BlockingClient {
 
     /// Copies a file within the cluster. The copy follows the policies of its directory. It shares
     /// large extents that do so already, where both files are on one shard.
+    ///
+    /// # Errors
+    /// As [`BlockingClient::open`] and [`FileWriter::link`]. A retry is safe.
     pub fn copy(
         &self,
         source: impl AsRef<[u8]>,
@@ -251,7 +258,11 @@ impl BlockingWriter {
         self.len() == 0
     }
 
-    /// Appends bytes. After an error the file takes no more, and cannot be published.
+    /// Appends bytes.
+    ///
+    /// # Errors
+    /// As [`FileWriter::write`] or [`Client::append`], and [`BlockingError::Forked`]. Any error
+    /// aborts the writer. To retry, create a new one.
     pub fn append(&mut self, bytes: &[u8]) -> Result<(), BlockingError> {
         let connection = self.client.connection()?;
         let appended = connection.wait(open_writer(&mut self.writer)?.write(bytes));
@@ -262,7 +273,10 @@ impl BlockingWriter {
     }
 
     /// Reads back what was appended. Returns the number of bytes, which is less than requested only
-    /// at the end. Fails with `Unsupported` for [`OpenMode::Append`].
+    /// at the end.
+    ///
+    /// # Errors
+    /// As [`FileWriter::read_at`], and `Unsupported` for [`OpenMode::Append`]. A retry is safe.
     pub fn read_at(&mut self, offset: u64, into: &mut [u8]) -> Result<usize, BlockingError> {
         let connection = self.client.connection()?;
         let bytes = match open_writer(&mut self.writer)? {
@@ -274,6 +288,10 @@ impl BlockingWriter {
     }
 
     /// Uploads the rest, and makes the complete file visible to all clients.
+    ///
+    /// # Errors
+    /// As [`FileWriter::link`] or [`Client::append`], and [`BlockingError::Forked`]. Writing the
+    /// file again is safe, except that [`OpenMode::Append`] may add the bytes twice.
     pub fn publish(mut self) -> Result<InodeId, BlockingError> {
         let connection = self.client.connection()?;
         let writer = open_writer(&mut self.writer)?;

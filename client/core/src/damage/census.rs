@@ -34,16 +34,27 @@ pub struct DamageCensus {
 
 impl Client {
     /// The damaged files that the registry knows of, and the time of the last scrub.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn data_status(&self) -> Result<DataStatus, ClientError> {
         self.registry(GetDataStatus).await
     }
 
-    /// Sends news to the registry. It needs the cluster secret.
+    /// Reports damage or the progress of a scrub to the registry.
+    ///
+    /// # Errors
+    /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn report_data(&self, news: DataNews) -> Result<(), ClientError> {
         self.registry(news).await
     }
 
-    /// Counts the damaged files of these shards for the health report. It needs the cluster secret.
+    /// Counts the damaged files of these shards for the health report.
+    ///
+    /// # Errors
+    /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn report_damage(&self, shards: &[ShardId]) -> Result<DamageCensus, ClientError> {
         let facts = self.disk_facts().await?;
         let (mut census, mut waiting) = (DamageCensus::default(), shards.iter());

@@ -43,6 +43,9 @@ type FoundName = (InodeId, InodeId, Name, NameKind);
 impl Client {
     /// Finds the names of files, current ones first. A file that is gone has no entry. The list of
     /// a file is empty for a second after it has moved to a directory of another shard.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn file_names(
         &self,
         files: &[InodeId],

@@ -60,6 +60,9 @@ pub struct DamageSearch<'a> {
 
 impl Client {
     /// Fetches what decides whether blocks are safe.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn disk_facts(&self) -> Result<DiskFacts, ClientError> {
         let reviews: Vec<DiskReview> = self.registry(ListReviews).await?;
         let mut facts = DiskFacts::of(self.refresh_silences().await?);
@@ -84,6 +87,9 @@ impl Client {
     }
 
     /// Judges a file by its metadata. Returns `None` if it is safe, gone, or still being written.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn examine_file(
         &self,
         file: InodeId,
@@ -127,6 +133,9 @@ impl Client {
     }
 
     /// Lists files of a shard that have blocks on a disk. Also returns where the list goes on.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn files_on_service(
         &self,
         (shard, service): (ShardId, BlockServiceId),
@@ -154,6 +163,10 @@ pub(super) const fn is_gone(error: &ClientError) -> bool {
 
 impl DamageSearch<'_> {
     /// Examines some more files, and returns the damaged ones. Returns `None` at the end.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). To retry, start a new search: this one would skip
+    /// files.
     pub async fn next(&mut self) -> Result<Option<Vec<DamagedFile>>, ClientError> {
         while self.candidates.is_empty() {
             match self.next {

@@ -86,6 +86,10 @@ impl Client {
 
     /// Tells the registry if a damaged block is gone altogether. Blocks rarely vanish alone, so the
     /// collectors then review the whole disk. The block must still belong to its extent.
+    ///
+    /// # Errors
+    /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn report_if_absent(&self, block: &ExtentBlock) -> Result<(), ClientError> {
         let (service, block) = (block.service, block.block);
         let request = BlockRequest::Check { service, block };
@@ -101,6 +105,10 @@ impl Client {
     /// Verifies the wanted blocks of an extent, and records the results in the metadata.
     ///
     /// A block that has left the extent meanwhile may be erased, so it does not count as damaged.
+    ///
+    /// # Errors
+    /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn verify_extent(
         &self,
         file: InodeId,
@@ -142,6 +150,9 @@ impl Client {
     }
 
     /// The extent that begins at `offset`, if it still exists.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn extent_at(
         &self,
         file: InodeId,

@@ -29,10 +29,12 @@ impl Client {
     /// `indexes` are positions in the extent, at most [`eggs_proto::HEAL_BLOCKS_MAX`]. All of these
     /// blocks are in memory at the same time. The time-out applies to each request.
     ///
-    /// Restores fewer blocks if failure domains or their disks fail meanwhile. Fails with
-    /// [`NoSpace`](eggs_proto::Refusal::NoSpace) if no failure domain can take any of the blocks.
-    /// Fails with [`Changed`](eggs_proto::Refusal::Changed) if the file is not linked or its blocks
-    /// have changed.
+    /// Restores fewer blocks if failure domains or their disks fail meanwhile.
+    ///
+    /// # Errors
+    /// `NoSpace` if no failure domain can take a block, `Changed` if the file is not published or
+    /// its blocks have changed, and the errors of [`Client::rebuild_blocks`]. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn heal_extent(
         &self,
         file: InodeId,
@@ -45,8 +47,11 @@ impl Client {
 
     /// Like [`Client::heal_extent`], for intact blocks: it copies them instead of decoding them.
     ///
-    /// Places no block on the services in `avoid`. Of a long list,
-    /// only the first ones count: see [`EXCLUDE_MAX`].
+    /// Places no block on the services in `avoid`. Of a long list, only the first ones count: see
+    /// [`EXCLUDE_MAX`].
+    ///
+    /// # Errors
+    /// As [`Client::heal_extent`]. A retry is safe.
     pub async fn move_blocks(
         &self,
         file: InodeId,

@@ -98,7 +98,7 @@ struct NameChanges {
     overlap: bool,
 }
 
-/// What a name stands for.
+/// What a name refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NameState {
     /// An inode, since this timestamp of the shard.
@@ -129,7 +129,7 @@ pub(crate) struct QueryStamp(u64);
 pub(crate) enum DirectoryUse<'a> {
     /// The attributes of the directory, or those of a cached file.
     Attributes,
-    /// What a name stands for.
+    /// What a name refers to.
     Lookup(&'a Name),
     /// All names.
     Listing,
@@ -176,7 +176,7 @@ impl CachedDirectory {
         self.is_leased(now) && self.since < query_stamp.0
     }
 
-    /// What a name stands for, if the lease has not ended.
+    /// What a name refers to, if the lease has not ended.
     fn name(&self, name: &Name) -> NameState {
         match self.names.get(name) {
             _ if self.changing.contains_key(name) => NameState::Unknown,
@@ -376,7 +376,7 @@ impl DirectoryCache {
         }
     }
 
-    /// Returns what a name stands for.
+    /// Returns what a name refers to.
     pub(crate) fn name(&self, now: Duration, dir: InodeId, name: &Name) -> NameState {
         let leased = self.leased(now, dir);
         leased.map_or(NameState::Unknown, |directory| directory.name(name))
@@ -520,7 +520,7 @@ impl DirectoryCache {
         query_stamp
     }
 
-    /// Records the end of a change and what its names stand for now. `at` is the log time, if
+    /// Records the end of a change and what its names refer to now. `at` is the log time, if
     /// known.
     pub(crate) fn end(
         &mut self,

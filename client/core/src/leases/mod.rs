@@ -132,7 +132,7 @@ impl PendingChange<'_> {
     ) {
         match answer {
             _ if self.gone == RemovedDirectory::Any => {} // the drop below clears the whole cache
-            // The reply names the marker, which is not what the name stands for.
+            // The reply names the marker, which is not what the name refers to.
             Ok(_) if matches!(change, ShardChange::MarkDeleted(_)) => {
                 self.end(|_| NameState::Unknown, None);
             }
@@ -174,7 +174,7 @@ impl Drop for PendingChange<'_> {
     }
 }
 
-/// Returns what the names of a batch stand for after it. `times` has one for each change.
+/// Returns what the names of a batch refer to after it. `times` has one for each change.
 fn states_after<'a>(change: &'a ShardChange, times: &[Time]) -> HashMap<&'a Name, NameState> {
     let ShardChange::Loan(batch) = change else {
         return HashMap::new();

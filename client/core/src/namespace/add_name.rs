@@ -11,8 +11,13 @@ impl Client {
     /// Gives a file or symlink another name, like `link(2)`.
     ///
     /// One shard does so within the first directory of the file. The coordinator (CDC) gives names
-    /// in other directories. Fails with `Exists` if `target` is taken, with `Changed` unless
-    /// `source` names `file`, and with `TooManyLinks` beyond 65,000 names.
+    /// in other directories.
+    ///
+    /// # Errors
+    /// `Exists` if `target` is taken, `NotFound` if `source` is free, `Changed` if it names another
+    /// inode, `IsDirectory`, `TooManyLinks` beyond 65,000 names, `CrossesRetention`. Also the
+    /// [common errors](crate#errors). A retry is safe, but fails with `Exists` if the first attempt
+    /// succeeded.
     pub async fn add_name(
         &self,
         source: EntryName,

@@ -8,6 +8,10 @@ use crate::error::ClientError;
 
 impl Client {
     /// Changes mode, owner or times of an inode and returns its new attributes.
+    ///
+    /// # Errors
+    /// `NotFound` if the inode does not exist. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn set_attributes(
         &self,
         inode: InodeId,

@@ -9,7 +9,12 @@ use crate::client::{Client, Inner};
 use crate::error::ClientError;
 
 impl Client {
-    /// Creates an empty directory and returns its inode. Fails with `Exists` if the name is taken.
+    /// Creates an empty directory and returns its inode.
+    ///
+    /// # Errors
+    /// `Exists` if the name is taken, `NotFound` or `NotDirectory` for `dir`, `QuotaExceeded`. Also
+    /// the [common errors](crate#errors). A retry is safe, but fails with `Exists` if the first
+    /// attempt succeeded.
     pub async fn make_directory(
         &self,
         dir: InodeId,
@@ -22,14 +27,20 @@ impl Client {
         self.cdc(operation).await
     }
 
-    /// Removes an empty directory, which becomes a snapshot. Fails with `NotEmpty` if it has
-    /// entries.
+    /// Removes an empty directory, which becomes a snapshot.
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`, `NotEmpty`. Also the [common errors](crate#errors). A retry is
+    /// safe, but fails with `NotFound` if the first attempt succeeded.
     pub async fn remove_directory(&self, dir: InodeId, name: &Name) -> Result<(), ClientError> {
         self.remove_directory_if(dir, name, None).await
     }
 
-    /// Like [`Client::remove_directory`], and fails with `Changed` unless the condition holds in
-    /// the step that removes the directory.
+    /// Like [`Client::remove_directory`], and checks a condition atomically with the removal.
+    ///
+    /// # Errors
+    /// As [`Client::remove_directory`], and `Changed` if the condition does not hold. A retry is
+    /// safe.
     pub async fn remove_directory_if(
         &self,
         dir: InodeId,
@@ -43,6 +54,9 @@ impl Client {
     }
 
     /// Returns what only directories have: parent, own policies and number of snapshots.
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn directory(&self, dir: InodeId) -> Result<DirectoryInfo, ClientError> {
         self.inner.directory(dir, self.deadline()).await
     }

@@ -15,6 +15,10 @@ impl Client {
     /// the file that it has deleted. The directory itself may be removed.
     ///
     /// If there are more than 65,536 versions, it returns about that many, the oldest ones.
+    ///
+    /// # Errors
+    /// `NotFound` or `NotDirectory` for `dir`. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn history(&self, dir: InodeId, name: &Name) -> Result<Vec<Snapshot>, ClientError> {
         let mut versions = Vec::new();
         let mut after = SnapshotKey {

@@ -52,6 +52,9 @@ impl Client {
     /// # Ok(())
     /// # }
     /// ```
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn list(
         &self,
         dir: InodeId,
@@ -70,6 +73,9 @@ impl Client {
     /// Like [`Client::list`], but fetches the attributes of all entries.
     ///
     /// Leaves out entries that are removed meanwhile.
+    ///
+    /// # Errors
+    /// As [`Client::list`]. A retry is safe.
     pub async fn list_with_attributes(
         &self,
         dir: InodeId,
@@ -99,6 +105,9 @@ impl Client {
     }
 
     /// Lists the subdirectories of a directory. Stops after the page that exceeds `limit` of them.
+    ///
+    /// # Errors
+    /// As [`Client::list`]. A retry is safe.
     pub async fn list_subdirectories(
         &self,
         dir: InodeId,

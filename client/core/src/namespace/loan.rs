@@ -21,10 +21,12 @@ impl BorrowedDirectories {
 }
 
 impl Client {
-    /// Sends a batch of a loan. The loan is over after any error; after a time-out the batch may
-    /// still be applied. While the loan lasts, the holder answers [`Client::await_recall`].
-    ///
+    /// Sends a batch of a loan. While the loan lasts, the holder answers [`Client::await_recall`].
     /// Lookups and listings of this client show only the changes that the shard has applied.
+    ///
+    /// # Errors
+    /// `Expired` if the loan has ended, `Locked` if another client has it, or the refusal of one of
+    /// the changes. Also the [common errors](crate#errors). Do not retry: any error ends the loan.
     pub async fn send_loan_batch(&self, batch: LoanBatch) -> Result<AppliedBatch, ClientError> {
         let LoanBatch {
             dir, holder, stage, ..

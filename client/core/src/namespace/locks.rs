@@ -25,11 +25,18 @@ impl Client {
     ///
     /// The caller repeats the request every [`LOCK_RENEW_MS`](eggs_proto::LOCK_RENEW_MS). Locks
     /// also stay for their lease if this call fails after the shard has granted them.
+    ///
+    /// # Errors
+    /// `Expired` if the request continues locks that have lapsed, `Invalid` for a reversed range or
+    /// too many locks. Also the [common errors](crate#errors). A retry is safe.
     pub async fn set_locks(&self, request: SetLocks) -> Result<Option<LockRange>, ClientError> {
         self.shard_change(request.file.shard(), request).await
     }
 
     /// Returns a lock of another holder that conflicts with `wanted`. This takes no commit.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn test_lock(
         &self,
         file: InodeId,
@@ -45,7 +52,11 @@ impl Client {
     }
 
     /// Waits until no other client commits to a file. A writer does this after a conflict, so that
-    /// faster ones cannot starve it. Fails with `Locked` after the time-out.
+    /// faster ones cannot starve it.
+    ///
+    /// # Errors
+    /// `Locked` if another client keeps the turn until the time-out. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn take_turn(&self, file: InodeId) -> Result<CommitTurn, ClientError> {
         let request = SetLocks {
             file,

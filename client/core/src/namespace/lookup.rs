@@ -12,13 +12,20 @@ use crate::raw::shard::unexpected;
 const RACES_MAX: u32 = 8;
 
 impl Client {
-    /// Returns the dentry of a name, always with attributes. Fails with `NotFound` if the name is
-    /// free.
+    /// Returns the dentry of a name, always with attributes.
+    ///
+    /// # Errors
+    /// `NotFound` if the name is free or `dir` does not exist, `NotDirectory`. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn lookup(&self, dir: InodeId, name: &Name) -> Result<Dentry, ClientError> {
         self.inner.lookup(dir, name, self.deadline()).await
     }
 
     /// Returns the attributes of an inode.
+    ///
+    /// # Errors
+    /// `NotFound` if the inode does not exist. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn stat(&self, inode: InodeId) -> Result<Attributes, ClientError> {
         self.inner.stat(inode, self.deadline()).await
     }

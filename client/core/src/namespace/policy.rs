@@ -41,6 +41,9 @@ pub(crate) struct PolicyCache {
 
 impl Client {
     /// Returns the effective policies for new files in a directory. They may be one second old.
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn policies(&self, dir: InodeId) -> Result<Arc<PolicySet>, ClientError> {
         self.inner.policies(dir, self.deadline()).await
     }
@@ -49,6 +52,9 @@ impl Client {
     ///
     /// For each kind, this is the nearest directory towards the root that sets it. Kinds that no
     /// directory sets have their default and are missing here. The answer may be one second old.
+    ///
+    /// # Errors
+    /// As [`Client::policies`]. A retry is safe.
     pub async fn policy_origins(
         &self,
         dir: InodeId,
@@ -63,6 +69,9 @@ impl Client {
 
     /// Returns true if a directory or one above it has a retention lock. The shards then refuse to
     /// change the content of its files. The answer may be one second old.
+    ///
+    /// # Errors
+    /// As [`Client::policies`]. A retry is safe.
     pub async fn is_retention_locked(&self, dir: InodeId) -> Result<bool, ClientError> {
         let chain = self.inner.policy_chain(dir, self.deadline()).await?;
         Ok(chain.iter().any(|(_, own)| own.has_retention_lock))
@@ -70,13 +79,19 @@ impl Client {
 
     /// Sets a policy for a directory and everything below it. Existing files keep their layout.
     ///
-    /// A shorter retention of old versions needs the credentials of a server.
+    /// # Errors
+    /// `NotFound`, `NotDirectory`, `BadPolicy`, `ShortensRetention` if a caller without the cluster
+    /// secret would keep fewer old versions. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn set_policy(&self, dir: InodeId, policy: Policy) -> Result<(), ClientError> {
         let change = SetPolicy { dir, policy };
         self.change_policy(dir, change).await
     }
 
     /// Removes a policy from a directory, which then inherits it again.
+    ///
+    /// # Errors
+    /// As [`Client::set_policy`] with the inherited policy. A retry is safe.
     pub async fn clear_policy(&self, dir: InodeId, kind: PolicyKind) -> Result<(), ClientError> {
         let change = ClearPolicy { dir, kind };
         self.change_policy(dir, change).await

@@ -13,14 +13,20 @@ use crate::error::ClientError;
 impl Client {
     /// Returns the quotas that limit a directory, with their use: its own one and those above it,
     /// the nearest first. New files below it count after a few seconds.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn quotas(&self, dir: InodeId) -> Result<Vec<QuotaUse>, ClientError> {
         self.inner.cluster.touch();
         let deadline = Deadline::after(self.timeout);
         Ok(self.inner.quotas.above(dir, deadline).await?)
     }
 
-    /// Sets the quota of a directory; `None` removes it. Needs the credentials of a server. All
-    /// shards enforce it after about two seconds.
+    /// Sets the quota of a directory; `None` removes it. Shards enforce it after about two seconds.
+    ///
+    /// # Errors
+    /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn set_quota(
         &self,
         dir: InodeId,
@@ -29,8 +35,11 @@ impl Client {
         self.registry(SetQuota { dir, limits }).await
     }
 
-    /// Refuses with [`Refusal::QuotaExceeded`] if a directory has no room. Shards check each file
-    /// again when it is linked.
+    /// Checks that the quotas above a directory have room. Shards check each file again when it is
+    /// published.
+    ///
+    /// # Errors
+    /// `QuotaExceeded` if there is no room. A retry is safe.
     pub async fn check_quota(&self, dir: InodeId, charge: QuotaCharge) -> Result<(), ClientError> {
         if charge.is_empty() || !self.inner.quotas.any() {
             return Ok(());
@@ -46,6 +55,9 @@ impl Client {
     /// Finds the paths of directories. Removed directories are missing in the result.
     ///
     /// A directory does not know its name, so this lists the directories above it.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn directory_paths(
         &self,
         dirs: &[InodeId],

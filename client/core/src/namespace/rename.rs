@@ -19,9 +19,15 @@ pub struct RenameEntry {
 impl Client {
     /// Renames a file, symlink or directory. The change is atomic.
     ///
-    /// One shard renames within a directory. The coordinator (CDC) renames between directories.
-    /// Fails with `NotFound` if the source does not exist, and with `Loop` if a directory would
-    /// move below itself. If the target exists, `replace` decides what happens.
+    /// One shard renames within a directory. The coordinator (CDC) renames between directories. If
+    /// the target exists, `replace` decides what happens.
+    ///
+    /// # Errors
+    /// `NotFound` without a source. `Exists`, `IsDirectory`, `NotDirectory` or `NotEmpty` if the
+    /// target cannot be replaced. `Loop` if a directory would move below itself. `QuotaExceeded` or
+    /// `CrossesRetention` between directories. Also the [common errors](crate#errors). After a
+    /// time-out, look both names up before a retry: a second [`Replace::Exchange`] undoes the
+    /// first.
     pub async fn rename(&self, entry: RenameEntry, replace: Replace) -> Result<(), ClientError> {
         self.rename_anywhere(entry.clone(), replace).await?;
         if self.inner.places.is_some() {

@@ -18,6 +18,9 @@ pub struct SnapshotPage {
 
 impl Client {
     /// Lists at most `limit` old versions after a position; at most 4,096 per call.
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn snapshots(
         &self,
         dir: InodeId,

@@ -17,6 +17,9 @@ impl Client {
     /// Each current file or symlink comes with its attributes and the extended attribute. The value
     /// is missing if the identity may not read the file. Leaves out files of other shards that are
     /// destroyed meanwhile. [`SortedEntry::next_from`] of the last entry continues the listing.
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn list_sorted(&self, mut listing: SortedListing) -> Result<SortedPage, ClientError> {
         loop {
             let query = ShardQuery::ListSorted(listing.clone());

@@ -65,6 +65,9 @@ const FILLS_FRESH: Duration = Duration::from_secs(2);
 
 impl Client {
     /// Returns the usage of the cluster. File counts may be 10 seconds old.
+    ///
+    /// # Errors
+    /// None at present: [`Statistics::unknown_shards`] counts the shards that do not answer.
     pub async fn statistics(&self) -> Result<Statistics, ClientError> {
         if self.inner.statistics.are_fills_due() {
             let refreshed = self.inner.cluster.refresh_with_fills(FILLS_FRESH / 2).await;

@@ -10,7 +10,10 @@ use crate::raw::shard::unexpected;
 impl Client {
     /// Creates a symlink and returns its inode. The target may have up to 4,095 bytes.
     ///
-    /// Fails with `Exists` if the name is taken.
+    /// # Errors
+    /// `Exists` if the name is taken, `NotFound` or `NotDirectory` for `dir`, `Invalid` for an
+    /// empty or longer target, `QuotaExceeded`. Also the [common errors](crate#errors). A retry is
+    /// safe, but fails with `Exists` if the first attempt succeeded.
     pub async fn symlink(
         &self,
         dir: InodeId,
@@ -28,6 +31,10 @@ impl Client {
     }
 
     /// Returns the target of a symlink.
+    ///
+    /// # Errors
+    /// `NotFound`, `Invalid` if the inode is not a symlink. Also the [common errors](crate#errors).
+    /// A retry is safe.
     pub async fn read_link(&self, inode: InodeId) -> Result<Vec<u8>, ClientError> {
         let query = ShardQuery::ReadLink { inode };
         let reply = self.shard_query(inode.shard(), query).await?;

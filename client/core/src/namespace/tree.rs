@@ -12,6 +12,9 @@ impl Client {
     ///
     /// Reads a single record, whatever the size of the tree. Changes deep in the tree arrive after
     /// a few seconds.
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn tree(&self, dir: InodeId) -> Result<TreeTotals, ClientError> {
         let query = ShardQuery::Tree { dir };
         self.shard_query(dir.shard(), query).await

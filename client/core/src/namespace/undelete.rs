@@ -11,8 +11,13 @@ impl Client {
     /// Restores an old version from `dir` under `name` in the same directory.
     ///
     /// A directory comes back with its policies and its own old versions, but without entries; see
-    /// [`Client::undelete_tree`]. It never replaces an existing name. Fails with `NoSnapshot` if
-    /// the version no longer exists or is being collected.
+    /// [`Client::undelete_tree`]. It never replaces an existing name.
+    ///
+    /// # Errors
+    /// `NoSnapshot` if the version is gone or being collected, `Exists` or `IsDirectory` if the
+    /// name cannot be replaced, `NotFound` for `dir`, `QuotaExceeded`. Also the
+    /// [common errors](crate#errors). A retry is safe, but is refused if the first attempt
+    /// succeeded.
     pub async fn undelete(
         &self,
         dir: InodeId,

@@ -7,10 +7,12 @@ use crate::client::Client;
 use crate::error::ClientError;
 
 impl Client {
-    /// Deletes a file or symlink, which becomes a snapshot.
+    /// Deletes a file or symlink, which becomes an old version.
     ///
-    /// With `expected`, fails with `Changed` if the name stands for another inode. Fails with
-    /// `IsDirectory` for a directory; see [`Client::remove_directory`].
+    /// # Errors
+    /// `NotFound`, `IsDirectory`, `Changed` if the name refers to another inode than `expected`.
+    /// Also the [common errors](crate#errors). A retry is safe only with `expected`: otherwise it
+    /// may delete a newer file of this name.
     pub async fn unlink(
         &self,
         dir: InodeId,

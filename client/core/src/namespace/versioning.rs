@@ -8,6 +8,10 @@ use crate::error::ClientError;
 impl Client {
     /// Deletes the file of a name, if there is one, and adds a delete marker. Returns the number
     /// and the time of the marker. See [`MarkDeleted`].
+    ///
+    /// # Errors
+    /// `NotFound` for the directory, `Changed` unless the name refers to the expected file. Also
+    /// the [common errors](crate#errors). A retry after a time-out may add a second marker.
     pub async fn mark_deleted(&self, change: MarkDeleted) -> Result<NewDentry, ClientError> {
         self.shard_change(change.dir.shard(), change).await
     }
@@ -15,6 +19,10 @@ impl Client {
     /// Takes a file or a delete marker off the list of versions of a name. See [`DiscardVersion`].
     ///
     /// A restricted client may discard only markers.
+    ///
+    /// # Errors
+    /// `NotFound` for the directory, `NoSnapshot` if the name has no such version. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn discard_version(&self, change: DiscardVersion) -> Result<(), ClientError> {
         self.shard_change(change.dir.shard(), change).await
     }

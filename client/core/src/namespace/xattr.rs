@@ -8,7 +8,10 @@ use crate::error::ClientError;
 use crate::raw::shard::unexpected;
 
 impl Client {
-    /// Returns the value of an extended attribute. Fails with `NoAttribute` if it does not exist.
+    /// Returns the value of an extended attribute.
+    ///
+    /// # Errors
+    /// `NotFound`, `NoAttribute`. Also the [common errors](crate#errors). A retry is safe.
     pub async fn xattr(&self, inode: InodeId, name: &XattrName) -> Result<Vec<u8>, ClientError> {
         let name = name.clone();
         let query = ShardQuery::GetXattr { inode, name };
@@ -19,6 +22,10 @@ impl Client {
     }
 
     /// Returns all extended attributes of an inode, ordered by name.
+    ///
+    /// # Errors
+    /// `NotFound` if the inode does not exist. Also the [common errors](crate#errors). A retry is
+    /// safe.
     pub async fn xattrs(&self, inode: InodeId) -> Result<Vec<Xattr>, ClientError> {
         let query = ShardQuery::ListXattrs { inode };
         self.shard_query(inode.shard(), query).await
@@ -26,8 +33,12 @@ impl Client {
 
     /// Sets an extended attribute of a file, directory or symlink. The file may still be transient.
     ///
-    /// A value has at most 64 KiB. Fails with `AttributesFull` beyond 128 attributes or 256 KiB per
-    /// inode.
+    /// A value has at most 64 KiB.
+    ///
+    /// # Errors
+    /// `NotFound`, `Exists` or `NoAttribute` as `mode` demands, `Invalid` for a larger value,
+    /// `AttributesFull` beyond 128 attributes or 256 KiB per inode. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn set_xattr(
         &self,
         inode: InodeId,
@@ -44,7 +55,11 @@ impl Client {
         self.shard_change(inode.shard(), change).await
     }
 
-    /// Removes an extended attribute. Fails with `NoAttribute` if it does not exist.
+    /// Removes an extended attribute.
+    ///
+    /// # Errors
+    /// `NotFound`, `NoAttribute`. Also the [common errors](crate#errors). A retry is safe, but
+    /// fails with `NoAttribute` if the first attempt succeeded.
     pub async fn remove_xattr(&self, inode: InodeId, name: &XattrName) -> Result<(), ClientError> {
         let name = name.clone();
         let change = RemoveXattr { inode, name };

@@ -9,6 +9,10 @@ use crate::error::ClientError;
 impl Client {
     /// Looks up a sequence of names below `dir`, and returns the last dentry with its attributes.
     /// Does not follow symlinks, so the lookup never leaves `dir`.
+    ///
+    /// # Errors
+    /// `NotFound` if a name is free or `names` is empty, `NotDirectory` for a file or symlink
+    /// before the last name. Also the [common errors](crate#errors). A retry is safe.
     pub async fn descend(&self, dir: InodeId, names: &[Name]) -> Result<Dentry, ClientError> {
         let deadline = self.deadline();
         let (mut at, mut left) = (dir, names);
@@ -30,7 +34,7 @@ impl Client {
             left = left.get(passed.len()..).unwrap_or_default();
             match (left.is_empty(), last.attributes) {
                 (true, Some(_)) => return Ok(*last),
-                // Of another shard: asked for by its name, which may stand for another inode by
+                // Of another shard: asked for by its name, which may refer to another inode by
                 // now.
                 (true, None) => {
                     let parent = passed.iter().rev().nth(1).map_or(at, |dentry| dentry.inode);

@@ -47,6 +47,9 @@ impl Client {
     /// directory first. The list is never empty.
     ///
     /// For each name on the way, it follows at most 4,096 directories.
+    ///
+    /// # Errors
+    /// As [`Client::versions`]. A retry is safe.
     pub async fn path_history(
         &self,
         path: impl AsRef<[u8]>,
@@ -101,7 +104,7 @@ fn ascend(mut ways: Vec<Vec<WayDirectory>>) -> Vec<Vec<WayDirectory>> {
     ways
 }
 
-/// Extends each way by each directory that the name stands for or stood for.
+/// Extends each way by each directory that the name refers to or stood for.
 fn descend(places: &[PathVersions]) -> Result<Vec<Vec<WayDirectory>>, Refusal> {
     let mut ways = Vec::new();
     for PathVersions { way, versions } in places {

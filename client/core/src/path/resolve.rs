@@ -43,7 +43,10 @@ pub struct NewEntry {
 impl Client {
     /// Resolves a path, following symlinks on the way. The leading `/` is optional.
     ///
-    /// Fails with `NotFound`, `NotDirectory` or [`ClientError::TooManyLinks`].
+    /// # Errors
+    /// `NotFound`, `NotDirectory`, [`ClientError::Name`], [`ClientError::TooManyLinks`], `Changed`
+    /// if an inode of another kind takes the last name during the call. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn resolve(
         &self,
         path: impl AsRef<[u8]>,
@@ -55,7 +58,9 @@ impl Client {
 
     /// Resolves the parent directory of an entry to create. Does not follow a symlink at the end.
     ///
-    /// Fails with `Exists` if the path has no last name, like `/` or `a/..`.
+    /// # Errors
+    /// As [`Client::resolve`], and `Exists` if the path has no last name, like `/` or `a/..`. A
+    /// retry is safe.
     pub async fn parent_of(&self, path: impl AsRef<[u8]>) -> Result<NewEntry, ClientError> {
         let mut walk = PathWalk::new(path.as_ref())?;
         let must_be_directory = walk.directory;
@@ -136,7 +141,7 @@ impl Client {
             Some(attributes) => (at.inode, attributes),
             None => match self.inner.stat(at.inode, deadline).await {
                 Ok(attributes) => (at.inode, attributes),
-                // Removed after the walk passed it. The name may now stand for another inode.
+                // Removed after the walk passed it. The name may now refer to another inode.
                 Err(error) if error.is_not_found() => {
                     let dentry = self.inner.lookup(parent, &name, deadline).await?;
                     if dentry.inode.kind() != at.inode.kind() {

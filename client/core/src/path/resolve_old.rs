@@ -73,6 +73,10 @@ impl Client {
     /// Returns the versions of the last name of a path, even if its directories are removed.
     ///
     /// Where a name on the way is free, the path leads through the newest restorable directory.
+    ///
+    /// # Errors
+    /// `NotFound` or `NotDirectory` for a parent directory, [`ClientError::Name`]. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn versions(&self, path: impl AsRef<[u8]>) -> Result<Versions, ClientError> {
         self.old_walk(path.as_ref(), |versions| {
             let kept = versions.newest_kept().map(|old| old.inode);
@@ -84,6 +88,9 @@ impl Client {
     /// Like [`Client::versions`], but resolves the path as it was at `time`.
     ///
     /// Each shard has its own timestamps. [`Versions::at`] returns the inode of that time.
+    ///
+    /// # Errors
+    /// As [`Client::versions`]. A retry is safe.
     pub async fn versions_at(
         &self,
         path: impl AsRef<[u8]>,

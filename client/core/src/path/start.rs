@@ -88,8 +88,9 @@ impl Client {
     /// Returns the directory at which paths begin. That is the root of the file system, or the root
     /// of the identity of a restricted client.
     ///
-    /// Fails with `NotFound` if the identity has several roots and
-    /// [`ClientConfig::root`](crate::ClientConfig::root) chooses none.
+    /// # Errors
+    /// `NotFound` if the identity has several roots and
+    /// [`ClientConfig::root`](crate::ClientConfig::root) chooses none. A retry does not help.
     pub fn root(&self) -> Result<InodeId, ClientError> {
         match &self.inner.start {
             PathStart::Directory(dir) => Ok(*dir),

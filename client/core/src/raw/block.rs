@@ -18,6 +18,10 @@ impl Client {
     /// Sends one request to a block service, without retries. All such requests are idempotent.
     ///
     /// Waits for the client's time-out, but 20 seconds at most.
+    ///
+    /// # Errors
+    /// [`ClientError::Block`] with the service's refusal, [`ClientError::UnknownService`]. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn block_request(
         &self,
         service: BlockServiceId,

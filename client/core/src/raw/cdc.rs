@@ -16,7 +16,9 @@ impl Client {
     /// Runs a transaction across directories and returns the reply to this kind of operation. It
     /// happens exactly once if the CDC answers.
     ///
-    /// After a time-out it may still happen, at most once.
+    /// # Errors
+    /// The refusals of the operation. Also the [common errors](crate#errors). A retry is a new
+    /// transaction, so it is safe only if the operation is idempotent.
     pub async fn cdc<T: TryFrom<CdcReply>>(
         &self,
         operation: CdcOperation,
@@ -48,11 +50,17 @@ impl Client {
     }
 
     /// Returns what the CDC is working on.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn cdc_status(&self) -> Result<CdcStatus, ClientError> {
         self.cdc_ask(&CdcRequest::Status).await
     }
 
     /// Returns the transactions that the CDC has begun and not ended.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn running_transactions(&self) -> Result<Vec<TransactionId>, ClientError> {
         let (after, limit) = (None, 1);
         let page: CdcAuditPage = self.cdc_ask(&CdcRequest::Audit { after, limit }).await?;

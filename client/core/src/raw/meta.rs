@@ -9,6 +9,10 @@ use crate::error::ClientError;
 
 impl Client {
     /// Sends one request to one process, without retries. Does not follow a hint to another leader.
+    ///
+    /// # Errors
+    /// The [common errors](crate#errors) if the process does not answer. The inner result has its
+    /// refusal. A retry is safe if the request is idempotent.
     pub async fn meta(
         &self,
         node: NodeId,

@@ -20,6 +20,9 @@ use crate::places;
 impl Client {
     /// Sends a linearizable read to a shard and returns the reply that belongs to it, or any as a
     /// [`ShardReply`]. Waits while a transaction locks the name.
+    ///
+    /// # Errors
+    /// The refusals of the query. Also the [common errors](crate#errors). A retry is safe.
     pub async fn shard_query<T: TryFrom<ShardReply>>(
         &self,
         shard: ShardId,
@@ -31,8 +34,11 @@ impl Client {
     /// Sends a change to a shard and returns the reply to this kind of change. It happens exactly
     /// once if the shard answers.
     ///
-    /// Waits while a transaction locks the name. After a time-out the change may still happen, at
-    /// most once.
+    /// Waits while a transaction locks the name.
+    ///
+    /// # Errors
+    /// The refusals of the change. Also the [common errors](crate#errors). A retry is a new
+    /// request, so it is safe only if the change is idempotent.
     pub async fn shard_change<C: ChangeRequest>(
         &self,
         shard: ShardId,

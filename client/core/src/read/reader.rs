@@ -70,12 +70,17 @@ struct FileSource {
 impl Client {
     /// Opens a linked file for reading.
     ///
-    /// Fails with `NotFound` if it does not exist and with `IsDirectory` for a directory.
+    /// # Errors
+    /// `NotFound`, `IsDirectory`, `Invalid` for a symlink. Also the [common errors](crate#errors).
+    /// A retry is safe.
     pub async fn open(&self, file: InodeId) -> Result<Arc<FileReader>, ClientError> {
         self.open_content(file, None, None).await
     }
 
-    /// Opens one version of a file. Fails with `NoSnapshot` if it was replaced and is gone.
+    /// Opens one version of a file.
+    ///
+    /// # Errors
+    /// As [`Client::open`], and `NoSnapshot` if the version was collected. A retry is safe.
     pub async fn open_version(
         &self,
         file: InodeId,
@@ -195,8 +200,10 @@ impl FileReader {
 
     /// Reads `len` bytes at `offset`. Returns fewer only at the end of the file.
     ///
-    /// Fails with [`ClientError::TooFewBlocks`] if too few block services are reachable until the
-    /// time-out. Fails with [`ClientError::Damaged`] if parity cannot repair the damage.
+    /// # Errors
+    /// [`ClientError::TooFewBlocks`] if too few disks are reachable, [`ClientError::Damaged`] if
+    /// parity cannot repair the damage, `NotFound` or `NoSnapshot` if this version was collected.
+    /// Also the [common errors](crate#errors). A retry is safe.
     pub async fn read_at(&self, offset: u64, len: usize) -> Result<Bytes, ClientError> {
         let source = &self.source;
         let end = offset.saturating_add(len as u64).min(source.size);

@@ -43,9 +43,11 @@ pub struct RebuiltBlock {
 impl Client {
     /// Rebuilds the blocks at positions `indexes` of an extent. Returns them ordered by position.
     ///
-    /// The time-out applies to each step of 4 MiB per block. Fails with [`ClientError::Damaged`] if
-    /// too many blocks are lost for good, and with [`ClientError::TooFewBlocks`] if some may come
-    /// back.
+    /// The time-out applies to each step of 4 MiB per block.
+    ///
+    /// # Errors
+    /// [`ClientError::Damaged`] if too many blocks are lost for good, [`ClientError::TooFewBlocks`]
+    /// if some may come back. A retry is safe.
     pub async fn rebuild_blocks(
         &self,
         file: InodeId,

@@ -19,6 +19,10 @@ impl FileReader {
     ///
     /// Returns `None` if there is none, or if `offset` is not within the file. Needs one request
     /// for every 64 extents that it passes.
+    ///
+    /// # Errors
+    /// `NotFound` or `NoSnapshot` if this version was collected. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn seek(&self, offset: u64, sought: Sought) -> Result<Option<u64>, ClientError> {
         let size = self.size();
         let mut at = offset;

@@ -59,7 +59,12 @@ impl Client {
     ///
     /// A few bytes take one request. The end of a file is kept in the metadata, and moves to blocks
     /// every 64 KiB. Small extents are merged then, so their number stays logarithmic. The policy
-    /// `edit` is not checked. After a time-out the bytes may still be appended, at most once.
+    /// `edit` is not checked.
+    ///
+    /// # Errors
+    /// `NotFound`, `RetentionLocked`, `Changed` if other writers win eight conflicts in a row, and
+    /// the errors of [`FileWriter::write`]. Also the [common errors](crate#errors). A retry after a
+    /// time-out may append the bytes twice; [`Client::extend`] prevents that.
     pub async fn append(
         &self,
         dir: InodeId,
@@ -77,6 +82,9 @@ impl Client {
     }
 
     /// [`Client::append`] for any target.
+    ///
+    /// # Errors
+    /// As [`Client::append`]. A retry after a time-out may append the bytes twice.
     pub async fn append_to(
         &self,
         target: CommitTarget<'_>,
@@ -111,7 +119,11 @@ impl Client {
         }
     }
 
-    /// Appends bytes if the file still has the content of `base`. Fails with `Changed` if not.
+    /// Appends bytes if the file still has the content of `base`.
+    ///
+    /// # Errors
+    /// As [`Client::append`], and `Changed` if the file has other content. A retry is safe, but
+    /// fails with `Changed` if the first attempt succeeded.
     pub async fn extend(
         &self,
         target: CommitTarget<'_>,
@@ -178,7 +190,11 @@ impl Client {
 impl FileWriter {
     /// Uploads the remaining bytes and makes them the next version of a file, atomically.
     ///
-    /// The writer comes from [`Client::create_content`]. After a refusal, the caller may try again.
+    /// The writer comes from [`Client::create_content`].
+    ///
+    /// # Errors
+    /// As [`FileWriter::write`], and `NotFound`, `RetentionLocked`, or `Changed` unless the file
+    /// has the content `old.base`. A retry is safe: the content is committed at most once.
     pub async fn replace(
         &mut self,
         target: CommitTarget<'_>,
@@ -198,6 +214,9 @@ impl FileWriter {
 
     /// Uploads the remaining bytes, except those that fit into the last request. A caller that
     /// sends that request itself calls [`FileWriter::settle`] when the shard has accepted it.
+    ///
+    /// # Errors
+    /// As [`FileWriter::sync`]. A failed upload cannot be retried.
     pub async fn new_content(&mut self) -> Result<NewContent, ClientError> {
         self.check_open()?;
         self.grant = None; // of an attempt that has failed

@@ -41,8 +41,12 @@ impl Client {
     /// Stores an extent of a file of `dir` as its plan says. The file keeps its version and times.
     ///
     /// Needs about four times the size of the extent in memory. The time-out applies to each
-    /// request. Fails with `NoSpace` unless the planned class takes all blocks, and with `Changed`
-    /// if the extent has changed meanwhile.
+    /// request.
+    ///
+    /// # Errors
+    /// `NoSpace` unless the planned class takes all blocks, `Changed` if the extent has changed,
+    /// and the errors of [`Client::rebuild_blocks`]. Also the [common errors](crate#errors). A
+    /// retry is safe.
     pub async fn convert_extent(
         &self,
         FileInDirectory { dir, file }: FileInDirectory,

@@ -27,8 +27,11 @@ pub struct SavedDraft {
 impl FileWriter {
     /// Uploads the remaining bytes and turns the file into a draft.
     ///
-    /// With `content`, the draft gets the bytes of that writer in place of its own. After a
-    /// refusal, the caller may try again.
+    /// With `content`, the draft gets the bytes of that writer in place of its own.
+    ///
+    /// # Errors
+    /// As [`FileWriter::write`], and `Exists` if the name of a new file is taken, `NotFound` if the
+    /// replaced file is gone, `RetentionLocked`. A retry is safe.
     pub async fn save_draft(
         &mut self,
         mut content: Option<&mut Self>,
@@ -75,6 +78,10 @@ impl Client {
     }
 
     /// Extends the deadline of a draft, and tells the shard its terms.
+    ///
+    /// # Errors
+    /// `NotTransient`, `NotFound` or `BadCookie` if the draft has ended, `RetentionLocked`. Also
+    /// the [common errors](crate#errors). A retry is safe.
     pub async fn renew_draft(&self, draft: SavedDraft) -> Result<(), ClientError> {
         let request = RenewDraft {
             file: draft.file,
@@ -85,6 +92,10 @@ impl Client {
     }
 
     /// Shows a draft or sets it aside. Returns the attributes of the inode that has the content.
+    ///
+    /// # Errors
+    /// As [`Client::renew_draft`], and `Exists` if the name of a new file is taken. A retry is
+    /// safe: a draft ends once.
     pub async fn end_draft(
         &self,
         draft: SavedDraft,
@@ -106,6 +117,9 @@ impl Client {
 
     /// Answers a recall, and waits until another client meets a draft of the owner on a shard.
     /// Returns `None` if none has for [`RECALL_POLL_MS`].
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn await_recall(
         &self,
         shard: ShardId,

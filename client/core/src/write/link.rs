@@ -31,8 +31,10 @@ pub struct Publication {
 impl FileWriter {
     /// Uploads the remaining bytes and makes the file visible under `name`, atomically.
     ///
-    /// Fails with `Exists` or `IsDirectory` if the name is taken and `replace` forbids replacing
-    /// it. After such a refusal, the caller may link the file under another name.
+    /// # Errors
+    /// As [`FileWriter::write`], and `Exists` or `IsDirectory` if the name cannot be replaced.
+    /// After these two, the caller may try another name. After a time-out, look the name up before
+    /// a retry, which may publish a small file twice.
     pub async fn link(
         &mut self,
         name: &Name,
@@ -54,7 +56,9 @@ impl FileWriter {
 
     /// Uploads the remaining bytes and makes the file visible, atomically.
     ///
-    /// After a refusal, the caller may publish it in another way.
+    /// # Errors
+    /// As [`FileWriter::link`], with the same rules for a retry, and `Changed` if the target is no
+    /// longer the expected version.
     pub async fn publish(&mut self, publication: Publication) -> Result<Linked, ClientError> {
         self.check_open()?;
         let inline = self.fits_inline().await?;
@@ -90,9 +94,11 @@ impl FileWriter {
     }
 
     /// Reserves a free name for this file until it is published or aborted. Readers do not see it.
+    /// If several clients reserve or create the name concurrently, one succeeds.
     ///
-    /// If several clients reserve or create the name concurrently, one succeeds. The others fail
-    /// with `Exists`.
+    /// # Errors
+    /// `Exists` if another file has or reserves the name, `NotFound` for the directory. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn reserve_name(&mut self, name: &Name) -> Result<(), ClientError> {
         self.reserve().await?;
         let transient = self.started().transient().await?;

@@ -10,7 +10,11 @@ use crate::error::ClientError;
 
 impl Client {
     /// Stores the pieces as this extent of a file, with its scheme. The file keeps its version and
-    /// times. Fails with `Changed` if the extent has changed meanwhile.
+    /// times.
+    ///
+    /// # Errors
+    /// `NoSpace`, `Changed` if the extent has changed, [`ClientError::Damaged`] if the pieces do
+    /// not fill it. Also the [common errors](crate#errors). A retry is safe.
     pub async fn refill_extent(
         &self,
         file: InodeId,

@@ -35,7 +35,11 @@ impl FileWriter {
     ///
     /// The bytes follow the policies of this file's directory. Large extents that do so already are
     /// shared instead of copied, if both files are on one shard and this file has whole pages so
-    /// far. Fails with `Invalid` if the range exceeds the file.
+    /// far.
+    ///
+    /// # Errors
+    /// As [`FileReader::read_at`] and [`FileWriter::write`], and `Invalid` if the range exceeds the
+    /// file. To retry, start a new writer.
     pub async fn append_from(
         &mut self,
         from: &FileReader,
@@ -47,6 +51,9 @@ impl FileWriter {
 
     /// Like [`FileWriter::append_from`], for the unchanged bytes of the file that gets this content
     /// as its next version. They keep their scheme and class, so that a small edit stays cheap.
+    ///
+    /// # Errors
+    /// As [`FileWriter::append_from`]. To retry, start a new writer.
     pub async fn keep_from(
         &mut self,
         from: &FileReader,

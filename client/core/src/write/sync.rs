@@ -8,6 +8,9 @@ impl FileWriter {
     ///
     /// Bytes that do not fill an extent stay in memory. Uploading them now would create a small
     /// extent for good, and no reader could find it before the file is linked.
+    ///
+    /// # Errors
+    /// As [`FileWriter::write`]. A failed upload cannot be retried: start a new writer.
     pub async fn sync(&mut self) -> Result<(), ClientError> {
         self.check_open()?;
         match &self.uploader {

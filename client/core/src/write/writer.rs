@@ -86,6 +86,10 @@ impl FileWriter {
     /// Chooses the inode of the file now and returns it.
     ///
     /// Usually needs no request, because the client reserves inodes in batches.
+    ///
+    /// # Errors
+    /// `NotFound` or `NotDirectory` for the directory, [`ClientError::Closed`]. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn reserve(&mut self) -> Result<InodeId, ClientError> {
         self.check_open()?;
         if self.uploader.is_none() {
@@ -97,6 +101,9 @@ impl FileWriter {
     }
 
     /// Sets an extended attribute. The file has it from the moment it becomes visible.
+    ///
+    /// # Errors
+    /// As [`FileWriter::reserve`] and [`Client::set_xattr`]. A retry is safe.
     pub async fn set_xattr(&mut self, xattr: Xattr) -> Result<(), ClientError> {
         let file = self.reserve().await?;
         self.client.set_xattr(file, xattr, XattrMode::Set).await
@@ -119,9 +126,14 @@ impl FileWriter {
 
     /// Appends bytes. Waits while the uploads of this file or the memory budget are at their limit.
     ///
-    /// An error may come from earlier bytes, which are uploaded in the background. Fails with
-    /// [`ClientError::Closed`] after linking, and beyond 2^60 bytes. Fails with `QuotaExceeded` if
-    /// the directory has no room for the file.
+    /// An error may come from earlier bytes, which are uploaded in the background.
+    ///
+    /// # Errors
+    /// `QuotaExceeded`, `NoSpace` or [`ClientError::TooFewBlocks`] if the cluster cannot store the
+    /// bytes. `NotFound` if the directory is gone. `Expired` if the writer could not renew its
+    /// transient file. [`ClientError::Closed`] after publishing, and beyond 2`60` bytes. Also the
+    /// [common errors](crate#errors). A retry is not safe: some bytes may be appended, and a failed
+    /// upload is permanent. Start a new writer.
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), ClientError> {
         self.check_room(bytes.len() as u64).await?;
         while !bytes.is_empty() {
@@ -139,6 +151,9 @@ impl FileWriter {
     }
 
     /// Appends `size` zeros. Holes of 64 KiB or more use no space on disk.
+    ///
+    /// # Errors
+    /// As [`FileWriter::write`]. To retry, start a new writer.
     pub async fn hole(&mut self, size: u64) -> Result<(), ClientError> {
         self.check_room(size).await?;
         if size < HOLE_BYTES_MIN {
@@ -155,6 +170,9 @@ impl FileWriter {
     }
 
     /// Ends the file with `size` zeros, none of which counts as stored. Nothing may follow them.
+    ///
+    /// # Errors
+    /// As [`FileWriter::write`]. To retry, start a new writer.
     pub async fn end_with_hole(&mut self, size: u64) -> Result<(), ClientError> {
         if !self.tail.is_empty() {
             return self.hole(size).await;
@@ -166,6 +184,9 @@ impl FileWriter {
     /// Reads what was appended so far; returns fewer than `len` bytes only at the end.
     ///
     /// Waits for running uploads, unless all these bytes are still in memory.
+    ///
+    /// # Errors
+    /// As [`FileWriter::sync`] and [`crate::FileReader::read_at`]. A retry is safe.
     pub async fn read_at(&mut self, offset: u64, len: usize) -> Result<Bytes, ClientError> {
         let end = offset.saturating_add(len as u64).min(self.len());
         if offset >= end {
@@ -196,6 +217,9 @@ impl FileWriter {
     }
 
     /// Aborts the file and deletes its data. Dropping the writer does the same in the background.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). No retry is needed, because the file expires.
     pub async fn scrap(mut self) -> Result<(), ClientError> {
         if self.closed.is_some() {
             return Ok(());

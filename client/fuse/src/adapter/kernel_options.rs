@@ -1,4 +1,4 @@
-//! What the mount and the kernel agree on at the beginning.
+//! The capabilities and limits that the mount negotiates in FUSE_INIT.
 
 use fuser::{InitFlags, KernelConfig};
 
@@ -27,7 +27,7 @@ pub(super) fn negotiate(config: &mut KernelConfig) {
             tracing::warn!(?missing, "this kernel's FUSE lacks a capability");
         }
     }
-    // Each refuses what is out of range and tells the nearest value, which is then used.
+    // A setter that refuses a value returns the nearest one that the kernel allows.
     let _ = config.set_max_write(WRITE_BYTES_MAX);
     if let Err(largest) = config.set_max_readahead(u32::MAX) {
         let _ = config.set_max_readahead(largest);

@@ -35,7 +35,7 @@ pub(super) const fn lock_of(
 }
 
 impl FuseAdapter {
-    /// Takes or ends a lock. `waits` tells whether the process waits for it.
+    /// Takes or ends a lock. With `waits`, the process blocks until it has the lock.
     pub(super) fn set_lock(
         &self,
         req: &Request,

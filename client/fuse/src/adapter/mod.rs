@@ -624,7 +624,7 @@ impl Filesystem for FuseAdapter {
         });
     }
 
-    /// What is never there is answered at once: the kernel asks before writes.
+    /// Unsupported namespaces cost no request, because the kernel asks for them before each write.
     fn getxattr(&self, req: &Request, ino: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
         let request = MountRequest::new(MountOperation::Getxattr, req);
         let name = take!(XattrNamespace::readable(name.as_bytes()), reply);

@@ -16,8 +16,8 @@ pub(super) trait Answering: Future<Output = ()> + Send + 'static {}
 impl<F: Future<Output = ()> + Send + 'static> Answering for F {}
 
 impl FuseAdapter {
-    /// What an earlier RELEASE has still to publish in `touched` comes first. So do the queued
-    /// changes of a borrowed directory.
+    /// Delays `work` until earlier RELEASEs have published their files in `touched`, and a borrowed
+    /// directory has sent its queued changes.
     fn in_order<F: Answering>(
         &self,
         request: MountRequest,
@@ -38,7 +38,7 @@ impl FuseAdapter {
         })
     }
 
-    /// Answers later.
+    /// Answers a request in a task of the runtime.
     pub(super) fn later<F: Answering>(
         &self,
         request: MountRequest,
@@ -49,8 +49,8 @@ impl FuseAdapter {
         self.tasks.spawn_on(task, &self.runtime);
     }
 
-    /// Answers at once what needs no other process, in the thread that reads requests: waking
-    /// another thread costs more. What has to wait goes on later.
+    /// Starts on a request in the thread that reads requests, because waking another thread costs
+    /// more than a cached answer. If the request has to wait, a task continues it.
     pub(super) fn at_once<F: Answering>(
         &self,
         request: MountRequest,
@@ -73,8 +73,8 @@ impl FuseAdapter {
         self.begin(self.interrupts.until_killed(sent, task));
     }
 
-    /// The calling process. Any request but a lookup or a question for attributes ends what is
-    /// remembered of a lookup.
+    /// Returns the calling process, and drops its entry in the lookup cache: the system call that
+    /// made the lookup has ended.
     pub(super) fn caller(&self, request: &Request) -> Caller {
         self.fs.recent.forget(request.pid());
         Caller::of(request)

@@ -37,12 +37,12 @@ impl KeptDraft {
         self.saved.lock().await.clone()
     }
 
-    /// Sets the fate that later renewals tell.
+    /// Sets what the shard does when the draft expires. The next renewal sends it.
     pub(crate) async fn expect(&self, fate: DraftFate) {
         self.saved.lock().await.terms.at_deadline = fate;
     }
 
-    /// Tells the shard another fate.
+    /// Like [`KeptDraft::expect`], and renews the draft at once.
     pub(crate) async fn renew(&self, fate: DraftFate) -> Result<(), ClientError> {
         let mut saved = self.saved.lock().await;
         saved.terms.at_deadline = fate;

@@ -12,7 +12,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::{KeptDraft, RecallListener};
 use crate::file_system::FileSystem;
 
-/// Most drafts end within this time, before anybody has to ask for them.
+/// Most drafts end within this time, so they need no listener for recalls.
 const LISTEN_AFTER: Duration = Duration::from_millis(20);
 /// The pause after a shard has not answered.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);

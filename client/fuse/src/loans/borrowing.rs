@@ -146,7 +146,7 @@ impl FileSystem {
         true
     }
 
-    /// Tells the log, the metrics and the next `fsync` of a directory that changes are lost.
+    /// Reports lost changes of a directory in the log, in the metrics and to its next `fsync`.
     pub(crate) fn note_loss(&self, dir: InodeId, changes: usize, errno: Errno) {
         mount_metrics::add_to(|all| &all.lost_changes, changes);
         let names = self.names.lock();

@@ -23,10 +23,10 @@ use tokio_util::sync::CancellationToken;
 
 use crate::errno::{Errno, FsResult};
 
-/// Programs wait while the shards lack so many changes. That bounds memory, and the time of a
+/// Programs block while this many changes are queued. That bounds memory, and the time of a
 /// recall.
 const BACKLOG_MAX: usize = 128;
-/// A directory with so many open new files stores further ones when they are closed.
+/// A directory with this many open new files stores further ones when they are closed.
 pub(crate) const LENT_OPEN_MAX: usize = 64;
 /// Larger files are stored when they are closed, in bytes.
 pub(crate) const LENT_FILE_BYTES_MAX: u64 = 1 << 20;
@@ -126,7 +126,7 @@ impl MountLoans {
         self.tables.lock().held.get(&dir).cloned()
     }
 
-    /// What a name stands for after the queued changes. `None` if the cluster knows that.
+    /// What a name refers to after the queued changes. `None` if the cluster knows that.
     pub(crate) fn name(&self, place: &EntryName) -> Option<Option<InodeId>> {
         self.get(place.dir)?.state.lock().core.name(&place.name)
     }

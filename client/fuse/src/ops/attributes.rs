@@ -132,7 +132,7 @@ impl FileSystem {
         Ok(())
     }
 
-    /// How much fits into a directory, or into the one of a file.
+    /// The free space of a directory, or of the directory of a file.
     pub(crate) async fn space(&self, id: INodeNo) -> FsResult<FreeSpace> {
         let place = self.names.lock().last_place(id).map(|place| place.dir);
         let dir = Some(inode(id)?).filter(|inode| inode.is_directory());

@@ -50,7 +50,7 @@ impl FileSystem {
         is_certain.then(|| used.loan.change(rename))?.map(drop)
     }
 
-    /// What a name stands for: nothing, or a file with one name that no program here writes.
+    /// What a name refers to: nothing, or a file with one name that no program here writes.
     /// Returns `None` for anything else.
     async fn plain_name(&self, place: &EntryName) -> Option<Option<InodeId>> {
         self.must_be_free(place).ok()?;

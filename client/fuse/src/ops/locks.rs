@@ -110,7 +110,7 @@ impl FileSystem {
                 () = self.locks.freed.notified() => {}
                 () = tokio::time::sleep(pause) => pause = PAUSE_MAX.min(2 * pause),
             }
-            // Asking takes no commit.
+            // Test first: unlike taking the lock, that needs no Raft commit.
             if self.conflict(node, &wanted).await?.is_none()
                 && self.change_locks(node, LockRequest::Take(wanted)).await?
             {

@@ -1,4 +1,4 @@
-//! Names to attributes, and to the node that has the current content.
+//! `lookup` and `getattr`, and the choice of the node that has the current content.
 
 use std::sync::Arc;
 
@@ -187,7 +187,7 @@ impl FileSystem {
             .max(self.loans.last_change(dir))
     }
 
-    /// The inode in the cluster that a node stands for.
+    /// The inode in the cluster that a node refers to.
     pub(crate) fn inode_of(&self, id: INodeNo) -> FsResult<InodeId> {
         let open = self
             .files

@@ -130,7 +130,7 @@ impl FileSystem {
             Replace::Never => self.must_be_free(target)?,
             Replace::Files => self.wait_until_empty(target).await?,
         }
-        // The turn keeps a new file from taking the name back.
+        // Locking a new file at the target keeps it from taking the name back.
         let replaced = self.new_file_at(target).await?;
         self.cluster.rename(&rename).await?;
         if let Some((node, file)) = replaced {
@@ -176,7 +176,7 @@ impl FileSystem {
         self.settle(node, file).await.map(drop)
     }
 
-    /// The file whose name only this mount knows, with the turn at it.
+    /// Finds and locks the file with this name, if only this mount knows the name.
     async fn new_file_at(
         &self,
         place: &EntryName,

@@ -75,7 +75,7 @@ impl FileSystem {
     /// The last descriptor and mapping of a handle are gone. No process waits for this.
     ///
     /// The thread that reads requests polls this first. So later requests find the gate closed, and
-    /// take their turn at the file after this one.
+    /// lock the file after this one.
     pub(crate) async fn release(self: &Arc<Self>, handle: u64) {
         let Some(Handle::File(open)) = self.handles.remove(handle) else {
             return;

@@ -142,7 +142,7 @@ impl FileSystem {
         Ok(len)
     }
 
-    /// Refuses now what would otherwise fail only in `close`, or not at all.
+    /// Checks size limit, edit policy and quota now, because few programs check `close`.
     async fn check_write(
         &self,
         file: &FileState,

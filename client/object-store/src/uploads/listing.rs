@@ -16,6 +16,9 @@ const INTENT_BYTES_MAX: usize = 2 << 20;
 
 impl ObjectTree {
     /// The open uploads of this tree, by key and id. It reads the uploads of all buckets.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn open_uploads(&self) -> Result<Vec<ListedUpload>, ObjectError> {
         let spools = self.all_spools().await.map_err(failed(self))?;
         let each = stream::iter(spools).map(|spool| self.uploads_in(spool));
@@ -30,6 +33,9 @@ impl ObjectTree {
 
     /// Removes what was uploaded before a time and did not become an object. Returns the number of
     /// files.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn expire_uploads(&self, before: Time) -> Result<usize, ObjectError> {
         let mut removed = 0;
         let spools = self.all_spools().await.map_err(failed(self))?;

@@ -28,6 +28,10 @@ pub struct OpenUpload {
 impl ObjectTree {
     /// Begins an upload of an object that is going to have these properties and this kind of
     /// checksum.
+    ///
+    /// # Errors
+    /// `BadKey` if the key ends with `/`, `BadAttribute`. Also the [common errors](crate#errors). A
+    /// retry is safe, but may leave an unused upload until [`ObjectTree::expire_uploads`].
     pub async fn begin_upload(
         &self,
         key: &ObjectKey,
@@ -61,7 +65,11 @@ impl ObjectTree {
         Ok(id)
     }
 
-    /// Finds an upload of a key. Fails with `NoUpload` if it has ended, or belongs to another key.
+    /// Finds an upload of a key.
+    ///
+    /// # Errors
+    /// `NoUpload` if it has ended, or belongs to another key. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn upload(&self, key: &ObjectKey, id: UploadId) -> Result<OpenUpload, ObjectError> {
         let missing = || id.missing(key);
         let spool = self.known_spool(id.shard).await;
@@ -87,6 +95,9 @@ impl ObjectTree {
 
     /// The object that an upload has become, if it has a record and is among the 16 newest versions
     /// of its key that are kept.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn completed(
         &self,
         key: &ObjectKey,
@@ -111,6 +122,9 @@ impl OpenUpload {
     }
 
     /// The parts that were uploaded, by their numbers, with their records.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn parts(&self) -> Result<BTreeMap<u32, FoundObject>, ObjectError> {
         let prefix = format!("{}.", self.id);
         let files = self.tree.spooled(self.spool, &prefix).await;
@@ -125,6 +139,10 @@ impl OpenUpload {
 
     /// Puts parts together, in the order given. The caller finishes the object, and then calls
     /// [`OpenUpload::clean_up`].
+    ///
+    /// # Errors
+    /// `Contended` if a part is replaced or removed meanwhile, and the errors of
+    /// [`ObjectWriter::write`]. Also the [common errors](crate#errors). A retry is safe.
     pub async fn assemble(&self, parts: &[FoundObject]) -> Result<ObjectWriter, ObjectError> {
         let properties = ObjectProperties::of(&self.intent.xattrs);
         let mut writer = self.tree.begin(&self.key, &properties).await?;
@@ -148,6 +166,9 @@ impl OpenUpload {
 
     /// Gives the upload up. Parts that are being written at the same time may stay until uploads
     /// expire.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn abort(&self) -> Result<(), ObjectError> {
         self.remove().await.map_err(failed(&self.key))?;
         self.tree.prune(self.key.directories()).await;

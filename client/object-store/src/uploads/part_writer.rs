@@ -14,7 +14,11 @@ pub struct PartWriter {
 }
 
 impl OpenUpload {
-    /// Begins a part. Fails with `NoPart` if its number is out of range.
+    /// Begins a part.
+    ///
+    /// # Errors
+    /// `NoPart` unless the number is 1 to 10,000. Also the [common errors](crate#errors). A retry
+    /// is safe.
     pub async fn begin_part(&self, number: u32) -> Result<PartWriter, ObjectError> {
         let (tree, key) = (&self.tree, &self.key);
         if !(1..=PART_NUMBER_MAX).contains(&number) {
@@ -40,6 +44,9 @@ impl OpenUpload {
 
 impl PartWriter {
     /// Makes it a part of the upload, instead of one with the same number.
+    ///
+    /// # Errors
+    /// As [`ObjectWriter::write`]. Uploading the part again is safe.
     pub async fn finish(mut self) -> Result<FoundObject, ObjectError> {
         let size = self.content.len();
         let linked = self.content.publish(self.target).await;

@@ -32,6 +32,9 @@ def connect(
     secret_file: the file with the client secret. By default that in EGGS_SECRET_FILE, or the one that `eggsrun` wrote to
         ~/.config/eggsfs.
     timeout: seconds after which one request that gets no answer raises TimeoutError.
+
+    Raises TimeoutError if the registry does not answer, FileNotFoundError without a secret, PermissionError if the
+    credential is refused or other users can read its file, and ValueError for a malformed address or secret.
     """
     return FileSystem(registry, secret_file, timeout=timeout)
 
@@ -70,6 +73,15 @@ class FileSystem:
 
     A pickle holds the path of the secret, never the secret. A host without that file uses its own
     default, as `connect` does.
+
+    Each method names its own errors. These are common to all:
+
+    - FileNotFoundError, NotADirectoryError: the path cannot be resolved.
+    - PermissionError: the identity lacks the right, or its credential has expired or was revoked.
+    - OSError with ENOSPC or EDQUOT: the cluster or a quota has no room for a change.
+    - TimeoutError: the cluster did not answer. A change may have happened, or may still happen.
+
+    Retrying a method that only reads is always safe. The others say what a retry after TimeoutError does.
     """
 
     def __init__(
@@ -127,11 +139,13 @@ class FileSystem:
 
         What is written becomes visible, whole, when the file is closed: see `FileWriter`.
         `a` appends in one piece then, also beside other writers, and earlier after each 16 MiB.
-        buffering: bytes that are read at least; 0 for none.
+        buffering: size of the read buffer in bytes; 0 for none.
+
+        Raises IsADirectoryError, FileExistsError in mode x, and ValueError for an unknown mode. A retry is safe.
         """
         kind, is_binary = parse_mode(mode), "b" in mode
         if is_binary and (encoding or errors or newline):
-            raise ValueError("bytes have no encoding, errors or newline")
+            raise ValueError("binary mode does not take encoding, errors or newline")
         name = os.fspath(path)
         if kind != "r":
             writer = FileWriter(self, name, kind + "b", permissions)
@@ -139,7 +153,7 @@ class FileSystem:
         raw = RawReader(self, self._native.open(os.fsencode(name)), name)
         if buffering == 0:
             if not is_binary:
-                raise ValueError("text needs a buffer")
+                raise ValueError("text mode cannot be unbuffered: use mode 'rb', or omit buffering=0")
             return raw
         reader = FileReader(raw, buffering if buffering > 1 else BUFFER_BYTES)
         return reader if is_binary else TextReader(reader, encoding, errors, newline)
@@ -152,8 +166,10 @@ class FileSystem:
         """Reads many ranges at once: (path or open file, offset, length). Returns the bytes of each, without a copy.
 
         out: the memory that is filled, range after range: one buffer, such as a numpy array, or several, none of which may end
-            within a range. Without it, memory is made.
-        A range is shorter than asked for only where its file ends. Open files spare a request for each path.
+            within a range. Without it, the call allocates the memory.
+        A range is shorter than asked for only where its file ends. Open files save a request for each path.
+
+        Raises ValueError if the buffers are too small, read-only or overlap, and OSError with EIO for unreadable data.
         """
         wanted = list(ranges)
         paths = list(dict.fromkeys(os.fsencode(file) for file, _, _ in wanted if not isinstance(file, FileReader)))
@@ -178,15 +194,15 @@ class FileSystem:
         return DirEntry(*os.path.split(path), self._native.stat(os.fsencode(path), follow_symlinks))
 
     def exists(self, path: StrPath) -> bool:
-        """Whether a path stands for something."""
+        """Whether a path exists."""
         return self._mode(path) != 0
 
     def isfile(self, path: StrPath) -> bool:
-        """Whether a path stands for a file."""
+        """Whether a path refers to a file."""
         return stat.S_ISREG(self._mode(path))
 
     def isdir(self, path: StrPath) -> bool:
-        """Whether a path stands for a directory."""
+        """Whether a path refers to a directory."""
         return stat.S_ISDIR(self._mode(path))
 
     def _mode(self, path: StrPath) -> int:
@@ -216,11 +232,14 @@ class FileSystem:
             yield from self.walk(os.path.join(top, name))
 
     def mkdir(self, path: StrPath, mode: int = 0o755) -> None:
-        """Makes a directory. The one above must exist."""
+        """Makes a directory. Its parent must exist.
+
+        Raises FileExistsError if the name is taken. A retry is safe, but raises it if the first attempt succeeded.
+        """
         self._native.make_directory(os.fsencode(path), mode)
 
     def makedirs(self, path: StrPath, mode: int = 0o755, exist_ok: bool = False) -> None:
-        """Makes a directory and those above it that are missing."""
+        """Makes a directory and its missing parents. Raises FileExistsError like `os.makedirs`. A retry is safe."""
         try:
             self.mkdir(path, mode)
         except FileNotFoundError:
@@ -234,31 +253,46 @@ class FileSystem:
                 raise
 
     def remove(self, path: StrPath) -> None:
-        """Deletes a file or symlink. `eggscli undelete` brings it back."""
+        """Deletes a file or symlink. `eggscli undelete` restores it.
+
+        Raises IsADirectoryError. A retry may delete a newer file of this name.
+        """
         self._native.remove_file(os.fsencode(path))
 
     def rmdir(self, path: StrPath) -> None:
-        """Removes an empty directory."""
+        """Removes an empty directory. Raises OSError with ENOTEMPTY if it has entries. A retry is safe."""
         self._native.remove_directory(os.fsencode(path))
 
     def rmtree(self, path: StrPath) -> None:
-        """Removes a directory and all that is in it, many entries at a time."""
+        """Removes a directory and all that is in it, many entries at a time.
+
+        Raises OSError with ENOTEMPTY if another client adds entries meanwhile. A retry removes what is left.
+        """
         self._native.remove_tree(os.fsencode(path))
 
     def rename(self, source: StrPath, target: StrPath) -> None:
-        """Gives a file or directory a name that is free."""
+        """Renames a file or directory atomically.
+
+        Raises FileExistsError if the target exists. A retry is safe, but fails if the first attempt succeeded.
+        """
         self._native.rename(os.fsencode(source), os.fsencode(target), False)
 
     def replace(self, source: StrPath, target: StrPath) -> None:
-        """Gives a file a name, at once for everybody, also if another file has it."""
+        """Renames a file atomically, and replaces a file at the target.
+
+        Raises IsADirectoryError if the target is a directory. A retry raises FileNotFoundError if the first attempt succeeded.
+        """
         self._native.rename(os.fsencode(source), os.fsencode(target), True)
 
     def copy(self, source: StrPath, target: StrPath) -> None:
-        """Copies a file within the cluster. The copy shares what it can with the original."""
+        """Copies a file within the cluster. The copy shares large extents with the original where possible.
+
+        Raises IsADirectoryError if either path is a directory. A retry is safe.
+        """
         self._native.copy(os.fsencode(source), os.fsencode(target))
 
     def readlink(self, path: StrPath) -> str:
-        """The target of a symlink."""
+        """The target of a symlink. Raises OSError with EINVAL if the path is not a symlink."""
         return os.fsdecode(self._native.read_link(os.fsencode(path)))
 
 

@@ -91,6 +91,9 @@ class FileWriter(_WriterLayer, io.BufferedIOBase):
 
     In mode `a` each write goes to the end, and `read` and `truncate` raise UnsupportedOperation.
     Positions there do not count what other writers append meanwhile.
+
+    `write` and `close` raise the errors that `FileSystem` lists, and `close` raises FileExistsError in mode x.
+    To retry, open the file again and write all of it. In mode `a`, that may append some bytes twice.
     """
 
     def __init__(self, fs: FileSystem, name: str, mode: str, permissions: int = 0o644) -> None:

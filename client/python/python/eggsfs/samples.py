@@ -61,7 +61,7 @@ class SampleStream(IterableDataset):
         drop_last: bool = False,
     ) -> None:
         if block < 1 or blocks_mixed < 1 or not 0 <= rank < world:
-            raise ValueError("block and blocks_mixed are at least 1, and rank is below world")
+            raise ValueError("block and blocks_mixed must be at least 1, and rank must be below world")
         self._fs = fs
         self._ranges = ranges
         self._seed = seed

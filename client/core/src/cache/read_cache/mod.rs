@@ -95,7 +95,9 @@ impl ReadCache {
     /// A full cache needs 100 to 160 bytes of memory for each 64 KiB. Opening reads 3 MB of labels
     /// per GB. A cache that had another size before starts empty.
     ///
-    /// Fails with [`CacheError::InUse`] while another process uses the directory.
+    /// # Errors
+    /// `InUse` while another process uses the directory, `Size` if `bytes` is out of range, `Io` if
+    /// the cache file cannot be created or read. A retry is safe.
     pub fn open(dir: &Path, bytes: u64) -> Result<Self, CacheError> {
         if !(CACHE_BYTES_MIN..=CACHE_BYTES_MAX).contains(&bytes) {
             return Err(CacheError::Size { bytes });
@@ -133,6 +135,9 @@ impl ReadCache {
 
     /// Like [`ReadCache::open`], but returns `None` and logs a warning while another process uses
     /// the directory.
+    ///
+    /// # Errors
+    /// As [`ReadCache::open`], except for `InUse`. A retry is safe.
     pub fn open_unless_in_use(dir: &Path, bytes: u64) -> Result<Option<Self>, CacheError> {
         match Self::open(dir, bytes) {
             Ok(cache) => Ok(Some(cache)),
