@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use eggs_admin::AdminError;
 use eggs_client::ClientError;
 use eggs_proto::Refusal;
 
@@ -60,6 +61,10 @@ impl VerbFailure {
 
     /// A failed operation on the cluster. `doing` is a verb, and `what` usually a path.
     pub(crate) fn remote(doing: &str, what: impl Display, error: &ClientError) -> Self {
+        Self::from_request(&format!("{doing} {what}"), error)
+    }
+
+    fn from_request(action: &str, error: &ClientError) -> Self {
         let exit = match error {
             ClientError::Unreachable { .. } | ClientError::Deadline { .. } => {
                 ExitStatus::Unreachable
@@ -77,7 +82,21 @@ impl VerbFailure {
             | ClientError::Closed(_) => ExitStatus::Failed,
         };
         let advice = advice(error);
-        Self::new(exit, format!("cannot {doing} {what}: {error}{advice}"))
+        Self::new(exit, format!("cannot {action}: {error}{advice}"))
+    }
+}
+
+impl From<AdminError> for VerbFailure {
+    fn from(error: AdminError) -> Self {
+        match error {
+            AdminError::Cluster { action, source } => Self::from_request(&action, &source),
+            AdminError::Incomplete(message) => Self::new(ExitStatus::Partly, message),
+            AdminError::Degraded(message) => Self::new(ExitStatus::Degraded, message),
+            AdminError::InvalidArgument(message) => Self::usage(message),
+            AdminError::Io { .. } | AdminError::NeedsClusterSecret | AdminError::Rejected(_) => {
+                Self::new(ExitStatus::Failed, error.to_string())
+            }
+        }
     }
 }
 

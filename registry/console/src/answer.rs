@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use eggs_admin::AdminError;
 use eggs_client::ClientError;
 use eggs_proto::{Refusal, errno};
 use serde_json::json;
@@ -47,6 +48,20 @@ impl From<ClientError> for ApiError {
                 StatusCode::BAD_REQUEST
             }
             _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(status, error.to_string())
+    }
+}
+
+impl From<AdminError> for ApiError {
+    fn from(error: AdminError) -> Self {
+        let status = match error {
+            AdminError::Cluster { source, .. } => return source.into(),
+            AdminError::Io { .. } => StatusCode::INTERNAL_SERVER_ERROR,
+            AdminError::NeedsClusterSecret => StatusCode::FORBIDDEN,
+            AdminError::Rejected(_) => StatusCode::CONFLICT,
+            AdminError::InvalidArgument(_) => StatusCode::BAD_REQUEST,
+            AdminError::Incomplete(_) | AdminError::Degraded(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         Self::new(status, error.to_string())
     }

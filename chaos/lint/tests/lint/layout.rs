@@ -74,7 +74,21 @@ const ALLOWED: &[(&str, &[&str])] = &[
         ],
     ),
     ("eggs-registry-state", &["eggs-proto", "eggs-machine"]),
-    ("eggs-console", &["eggs-proto", "eggs-client", "eggs-rpc"]),
+    (
+        "eggs-admin",
+        &[
+            "eggs-proto",
+            "eggs-rpc",
+            "eggs-cluster",
+            "eggs-client",
+            "eggs-audit",
+            "eggs-shard",
+        ],
+    ),
+    (
+        "eggs-console",
+        &["eggs-admin", "eggs-proto", "eggs-client", "eggs-rpc"],
+    ),
     (
         "eggs-registry-server",
         &[
@@ -142,6 +156,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "eggs-cli",
         &[
             "eggs-obs",
+            "eggs-admin",
             "eggs-shard",
             "eggs-proto",
             "eggs-rpc",

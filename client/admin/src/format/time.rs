@@ -18,7 +18,7 @@ pub enum PointInTime {
 
 impl PointInTime {
     /// The time, relative to `now`.
-    pub(crate) fn time(self, now: SystemTime) -> Time {
+    pub fn time(self, now: SystemTime) -> Time {
         let since = now.duration_since(SystemTime::UNIX_EPOCH);
         let now_ms = since.map_or(0, |since| since.as_millis() as u64);
         match self {
@@ -30,7 +30,7 @@ impl PointInTime {
 
 /// Reads an RFC 3339 time such as `2026-11-22T15:04:05.123Z`, `@` with milliseconds since 1970, or
 /// a span such as `10m`: that long ago. Clock, fraction and offset may be left out.
-pub(crate) fn parse_when(text: &str) -> Result<PointInTime, String> {
+pub fn parse_when(text: &str) -> Result<PointInTime, String> {
     let bad = || {
         format!(
             "'{text}' is not a time such as 2026-11-22T15:04:05.123Z, @1795359845123 or 10m (ago)"
@@ -53,22 +53,22 @@ fn parse_date(text: &str) -> Option<u64> {
 }
 
 /// Prints milliseconds, in a form that [`parse_when`] reads.
-pub(crate) fn show_log_ms(time: Time) -> String {
+pub fn show_log_ms(time: Time) -> String {
     format!("{:.3}", timestamp(time.into()))
 }
 
 /// Prints `2026-11-22T15:04:05.123456789Z`.
-pub(crate) fn show_precise(time: FileTime) -> String {
+pub fn show_precise(time: FileTime) -> String {
     format!("{:.9}", timestamp(time))
 }
 
 /// Prints `2026-11-22 15:04:05`.
-pub(crate) fn show(time: FileTime) -> String {
+pub fn show(time: FileTime) -> String {
     timestamp(time).strftime("%F %T").to_string()
 }
 
 /// Prints a log time like [`show`].
-pub(crate) fn show_log(time: Time) -> String {
+pub fn show_log(time: Time) -> String {
     show(time.into())
 }
 
@@ -77,7 +77,7 @@ fn timestamp(time: FileTime) -> Timestamp {
 }
 
 /// Prints milliseconds in one or two units: `10s`, `5m30s`, `12h`, `30d`.
-pub(crate) fn show_span(ms: u64) -> String {
+pub fn show_span(ms: u64) -> String {
     const UNITS: [(u64, &str); 5] = [
         (86_400_000, "d"),
         (3_600_000, "h"),
@@ -97,7 +97,7 @@ pub(crate) fn show_span(ms: u64) -> String {
 }
 
 /// Reads `500ms`, `10s`, `5m`, `12h`, `30d`.
-pub(crate) fn parse_span(text: &str) -> Result<u64, String> {
+pub fn parse_span(text: &str) -> Result<u64, String> {
     let bad = || format!("'{text}' is not a time such as 10s, 5m, 12h or 30d");
     let digits = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(bad)?;
     let (number, unit) = text.split_at(digits);

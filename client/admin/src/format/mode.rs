@@ -3,7 +3,7 @@
 use eggs_proto::{InodeKind, SpecialKind};
 
 /// Prints `drwxr-xr-x`.
-pub(crate) fn show_mode(kind: InodeKind, mode: u32) -> String {
+pub fn show_mode(kind: InodeKind, mode: u32) -> String {
     let mut shown = String::with_capacity(10);
     shown.push(match (kind, SpecialKind::of_mode(mode)) {
         (InodeKind::Directory, _) => 'd',
@@ -29,7 +29,7 @@ pub(crate) fn show_mode(kind: InodeKind, mode: u32) -> String {
 }
 
 /// The kind in one word.
-pub(crate) const fn show_kind(kind: InodeKind, mode: u32) -> &'static str {
+pub const fn show_kind(kind: InodeKind, mode: u32) -> &'static str {
     match (kind, SpecialKind::of_mode(mode)) {
         (InodeKind::Directory, _) => "directory",
         (InodeKind::File, _) => "file",

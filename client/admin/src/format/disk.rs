@@ -4,7 +4,7 @@ use eggs_proto::registry::{Latency, StateReason};
 use eggs_proto::{BlockServiceId, ServiceState};
 
 /// Name of a state.
-pub(crate) const fn show_state(state: ServiceState) -> &'static str {
+pub const fn show_state(state: ServiceState) -> &'static str {
     match state {
         ServiceState::Active => "active",
         ServiceState::NoRead => "no_read",
@@ -15,7 +15,7 @@ pub(crate) const fn show_state(state: ServiceState) -> &'static str {
 }
 
 /// Name of the reason why a disk is not active.
-pub(crate) const fn show_reason(reason: StateReason) -> &'static str {
+pub const fn show_reason(reason: StateReason) -> &'static str {
     match reason {
         StateReason::ByHand => "by hand",
         StateReason::Silent => "silent",
@@ -25,7 +25,7 @@ pub(crate) const fn show_reason(reason: StateReason) -> &'static str {
 }
 
 /// The 95th percentile latency of the last minute in milliseconds. `-` without operations.
-pub(crate) fn show_p95(latency: Latency) -> String {
+pub fn show_p95(latency: Latency) -> String {
     if latency.count == 0 {
         return "-".to_owned();
     }
@@ -33,7 +33,7 @@ pub(crate) fn show_p95(latency: Latency) -> String {
 }
 
 /// Reads the id of a disk, as `status` prints it.
-pub(crate) fn parse_service(text: &str) -> Result<BlockServiceId, String> {
+pub fn parse_service(text: &str) -> Result<BlockServiceId, String> {
     let parsed = u64::from_str_radix(text, 16).ok().filter(|id| *id != 0);
     let id =
         parsed.ok_or_else(|| format!("'{text}' is not a disk such as 00f3a2…; see `disk list`"))?;
@@ -41,7 +41,7 @@ pub(crate) fn parse_service(text: &str) -> Result<BlockServiceId, String> {
 }
 
 /// Reads a state that people may set.
-pub(crate) fn parse_state(text: &str) -> Result<ServiceState, String> {
+pub fn parse_state(text: &str) -> Result<ServiceState, String> {
     let states = [
         ServiceState::Active,
         ServiceState::NoRead,

@@ -5,7 +5,7 @@ pub use eggs_client::parse_size;
 const UNITS: [(char, u32); 5] = [('K', 10), ('M', 20), ('G', 30), ('T', 40), ('P', 50)];
 
 /// Shows a size with at most one decimal: `4K`, `1.5G`.
-pub(crate) fn show_size(bytes: u64) -> String {
+pub fn show_size(bytes: u64) -> String {
     let fitting = UNITS.iter().rev().find(|(_, shift)| bytes >= 1 << shift);
     let Some((letter, shift)) = fitting else {
         return format!("{bytes}B");
@@ -17,7 +17,7 @@ pub(crate) fn show_size(bytes: u64) -> String {
 }
 
 /// Parses a number of files, as in 500K or 1M. These suffixes are decimal.
-pub(crate) fn parse_count(text: &str) -> Result<u64, &'static str> {
+pub fn parse_count(text: &str) -> Result<u64, &'static str> {
     let units = [('K', 1_000), ('M', 1_000_000), ('G', 1_000_000_000)];
     let unit = units.iter().find(|(letter, _)| text.ends_with(*letter));
     let digits = unit.map_or(text, |_| text.get(..text.len() - 1).unwrap_or(text));
