@@ -63,25 +63,8 @@ impl Codec {
         Ok(())
     }
 
-    /// Rebuilds the `wanted` cells, in that order, from at least `D` cells of equal length. Only
-    /// the first `D` cells are used.
-    pub fn reconstruct(
-        &self,
-        present: &[(usize, &[u8])],
-        wanted: &[usize],
-    ) -> Result<Vec<Vec<u8>>, CodingError> {
-        let length = present.first().map_or(0, |(_, cell)| cell.len());
-        let mut out = vec![vec![0; length]; wanted.len()];
-        let mut cells: Vec<(usize, &mut [u8])> = wanted
-            .iter()
-            .copied()
-            .zip(out.iter_mut().map(Vec::as_mut_slice))
-            .collect();
-        self.reconstruct_into(present, &mut cells)?;
-        Ok(out)
-    }
-
-    /// As [`Codec::reconstruct`], into buffers of the same length whose content does not matter.
+    /// Rebuilds the `wanted` cells from at least `D` cells, of which it uses the first `D`. All
+    /// buffers have the same length.
     pub fn reconstruct_into(
         &self,
         present: &[(usize, &[u8])],

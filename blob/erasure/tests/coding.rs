@@ -10,6 +10,22 @@ use proptest::prelude::*;
 use proptest::sample::{Index, subsequence};
 use reed_solomon_erasure::galois_8::ReedSolomon;
 
+fn reconstruct(
+    codec: &Codec,
+    present: &[(usize, &[u8])],
+    wanted: &[usize],
+) -> Result<Vec<Vec<u8>>, CodingError> {
+    let length = present.first().map_or(0, |(_, cell)| cell.len());
+    let mut out = vec![vec![0; length]; wanted.len()];
+    let mut cells: Vec<(usize, &mut [u8])> = wanted
+        .iter()
+        .copied()
+        .zip(out.iter_mut().map(Vec::as_mut_slice))
+        .collect();
+    codec.reconstruct_into(present, &mut cells)?;
+    Ok(out)
+}
+
 fn codec(data: usize, parity: usize) -> Codec {
     let scheme = Scheme {
         data: data as u8,
@@ -94,7 +110,7 @@ fn one_data_cell_means_copies() {
         codec.encode(&slices(&data)).unwrap(),
         vec![data[0].clone(); 3]
     );
-    let rebuilt = codec.reconstruct(&[(2, &data[0])], &[0, 1, 3]).unwrap();
+    let rebuilt = reconstruct(&codec, &[(2, &data[0])], &[0, 1, 3]).unwrap();
     assert_eq!(rebuilt, vec![data[0].clone(); 3]);
 }
 
@@ -107,8 +123,11 @@ fn every_loss_of_small_schemes_is_survived() {
             stripe.extend(codec.encode(&slices(&stripe)).unwrap());
             for mask in 0u32..1 << total {
                 let have: Vec<usize> = (0..total).filter(|c| mask >> c & 1 == 1).collect();
-                let result =
-                    codec.reconstruct(&pick(&stripe, &have), &(0..total).collect::<Vec<_>>());
+                let result = reconstruct(
+                    &codec,
+                    &pick(&stripe, &have),
+                    &(0..total).collect::<Vec<_>>(),
+                );
                 if have.len() < data {
                     let (given, needed) = (have.len(), data);
                     assert_eq!(result, Err(CodingError::TooFew { given, needed }));
@@ -133,23 +152,23 @@ fn wrong_input_is_refused() {
     assert_eq!(codec.encode(&[&a, &a]), Err(count));
     let present = |cells: [usize; 3]| cells.map(|c| (c, &a[..]));
     assert_eq!(
-        codec.reconstruct(&present([0, 1, 5]), &[2]),
+        reconstruct(&codec, &present([0, 1, 5]), &[2]),
         Err(CodingError::Cell(5))
     );
     assert_eq!(
-        codec.reconstruct(&present([0, 1, 300]), &[2]),
+        reconstruct(&codec, &present([0, 1, 300]), &[2]),
         Err(CodingError::Cell(300))
     );
     assert_eq!(
-        codec.reconstruct(&present([0, 1, 2]), &[9]),
+        reconstruct(&codec, &present([0, 1, 2]), &[9]),
         Err(CodingError::Cell(9))
     );
     assert_eq!(
-        codec.reconstruct(&present([0, 4, 4]), &[2]),
+        reconstruct(&codec, &present([0, 4, 4]), &[2]),
         Err(CodingError::Twice(4))
     );
     let uneven = [(0, &a[..]), (1, &b[..]), (2, &a[..])];
-    assert_eq!(codec.reconstruct(&uneven, &[3]), Err(length));
+    assert_eq!(reconstruct(&codec, &uneven, &[3]), Err(length));
     for (data, parity) in [(0, 1), (17, 0), (1, 17)] {
         let scheme = Scheme { data, parity };
         assert_eq!(Codec::new(scheme), Err(CodingError::Scheme(scheme)));
@@ -165,11 +184,11 @@ fn nothing_is_coded_into_nothing() {
     );
     let empty: [(usize, &[u8]); 3] = [(0, &[]), (2, &[]), (4, &[])];
     assert_eq!(
-        codec.reconstruct(&empty, &[1]).unwrap(),
+        reconstruct(&codec, &empty, &[1]).unwrap(),
         vec![Vec::<u8>::new()]
     );
     assert_eq!(
-        codec.reconstruct(&empty, &[]).unwrap(),
+        reconstruct(&codec, &empty, &[]).unwrap(),
         Vec::<Vec<u8>>::new()
     );
 }
@@ -203,7 +222,7 @@ proptest! {
         let from = from.index(data_cells[0].len());
         let present: Vec<(usize, &[u8])> =
             have.iter().map(|&c| (c, &expected[c][from..])).collect();
-        let rebuilt = codec.reconstruct(&present, &wanted).unwrap();
+        let rebuilt = reconstruct(&codec, &present, &wanted).unwrap();
         let expected: Vec<&[u8]> = wanted.iter().map(|&c| &expected[c][from..]).collect();
         prop_assert_eq!(rebuilt, expected);
     }

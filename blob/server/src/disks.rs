@@ -18,7 +18,7 @@ use crate::devices::find_device;
 use crate::disk_claims::DiskStanding;
 use crate::disk_threads::{DiskThreads, WorkKind};
 use crate::known_disks::KnownDisks;
-use crate::latencies::{LatencyRecorder, TimedOperation};
+use crate::latencies::LatencyWindow;
 
 /// Most jobs of one kind in the queue of a disk.
 const QUEUE_MAX: usize = 256;
@@ -31,7 +31,9 @@ pub struct ServedDisk {
     pub disk: Disk,
     pub(crate) standing: DiskStanding,
     pub(crate) pool: DiskThreads,
-    pub(crate) latencies: LatencyRecorder,
+    reads: Mutex<LatencyWindow>,
+    /// Writes and erasures, with their fsync.
+    writes: Mutex<LatencyWindow>,
     pub(crate) damage: DamageReports,
     /// Id of the block service, as a metric label.
     pub(crate) name: &'static str,
@@ -100,7 +102,8 @@ impl ServedDisks {
                 standing: DiskStanding::new(&disk)?,
                 disk,
                 pool,
-                latencies: LatencyRecorder::new(),
+                reads: Mutex::new(LatencyWindow::new(Instant::now())),
+                writes: Mutex::new(LatencyWindow::new(Instant::now())),
                 damage: DamageReports::default(),
                 // The leak is bounded: disks are few and served until the process ends.
                 name: service.to_string().leak(),
@@ -214,12 +217,22 @@ impl ServedDisk {
             .map(|(_, usage)| usage)
     }
 
+    /// Records the duration of a successful job, if clients wait for this kind of work.
+    pub(crate) fn record_latency(&self, work: WorkKind, took: Duration) {
+        let window = match work {
+            WorkKind::Read => &self.reads,
+            WorkKind::Write => &self.writes,
+            WorkKind::Background | WorkKind::Repair | WorkKind::Scrub => return,
+        };
+        window.lock().record(Instant::now(), took);
+    }
+
     /// Latencies of the last minute.
     pub(crate) fn pace(&self) -> DiskPace {
         DiskPace {
             service: self.disk.service(),
-            reads: self.latencies.latency(TimedOperation::Read),
-            writes: self.latencies.latency(TimedOperation::Write),
+            reads: self.reads.lock().latency(Instant::now()),
+            writes: self.writes.lock().latency(Instant::now()),
         }
     }
 

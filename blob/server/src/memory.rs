@@ -27,38 +27,23 @@ pub(crate) fn with_reservation(bytes: Bytes, share: MemoryReservation) -> Bytes 
 /// Limits the memory that the allocator keeps. By default, glibc creates an arena per thread, and
 /// returns buffers of megabytes to the system at once. Their next use would then cost a page fault
 /// per page.
+#[allow(unsafe_code)]
 pub(crate) fn tune_allocator() {
-    allocator::tune();
+    #[cfg(target_env = "gnu")]
+    // SAFETY: mallopt takes two integers, locks for itself, and may be called at any time.
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, 2);
+        libc::mallopt(libc::M_MMAP_THRESHOLD, 32 << 20);
+        libc::mallopt(libc::M_TRIM_THRESHOLD, 32 << 20);
+    }
 }
 
 /// Returns free memory to the system. Meant for idle times.
-pub(crate) fn give_back() {
-    allocator::give_back();
-}
-
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[allow(unsafe_code)]
-mod allocator {
-    pub fn tune() {
-        // SAFETY: mallopt takes two integers, locks for itself, and may be called at any time.
-        unsafe {
-            libc::mallopt(libc::M_ARENA_MAX, 2);
-            libc::mallopt(libc::M_MMAP_THRESHOLD, 32 << 20);
-            libc::mallopt(libc::M_TRIM_THRESHOLD, 32 << 20);
-        }
+pub(crate) fn give_back() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: malloc_trim locks for itself and may be called at any time.
+    unsafe {
+        libc::malloc_trim(0);
     }
-
-    pub fn give_back() {
-        // SAFETY: malloc_trim locks for itself and may be called at any time.
-        unsafe {
-            libc::malloc_trim(0);
-        }
-    }
-}
-
-/// Other allocators keep their defaults.
-#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
-mod allocator {
-    pub fn tune() {}
-    pub fn give_back() {}
 }

@@ -18,10 +18,9 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::BlockService;
 use crate::disk_threads::WorkKind;
-use crate::latencies::TimedOperation;
 use crate::memory::with_reservation;
 use crate::memory_budget::MemoryReservation;
-use crate::service::{BlockResponse, DiskTask};
+use crate::service::BlockResponse;
 
 /// Most pages that the network thread reads from the page cache. Copying them takes less time than
 /// waking another thread.
@@ -64,13 +63,8 @@ impl BlockService {
                         None => answer(disk.read(block, page, pages)?, share),
                     })
                 };
-                let task = DiskTask {
-                    service,
-                    work,
-                    deadline,
-                    run,
-                };
-                self.run(task).await?
+                let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
+                served.run_job(work, deadline, run).await?
             }
         };
         let bytes = u64::from(pages) * PAGE_BYTES as u64;
@@ -90,7 +84,13 @@ impl BlockService {
         let (service, block) = (wanted.service, wanted.block);
         let recorded = match self.checksums.get((service, block)) {
             Some(recorded) => recorded,
-            None => self.recorded_checksum(service, block, deadline).await?,
+            None => {
+                let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
+                let job = move |disk: &Disk| disk.recorded_checksum(block);
+                let read = served.run_job(WorkKind::Read, deadline, job).await?;
+                self.checksums.insert((service, block), read, CHECKSUM_KEPT);
+                read
+            }
         };
         if recorded == checksum {
             return self.read(peer, wanted, deadline).await;
@@ -98,30 +98,6 @@ impl BlockService {
         let identity = peer.identity.as_ref();
         let name = identity.map_or("none", |identity| identity.name.as_str());
         Err(BlockRefusal::Denied(name.to_owned()))
-    }
-
-    async fn recorded_checksum(
-        &self,
-        service: BlockServiceId,
-        block: BlockId,
-        deadline: Instant,
-    ) -> Result<Checksum, BlockRefusal> {
-        let (sender, recorded) = tokio::sync::oneshot::channel();
-        let run = move |disk: &Disk| {
-            let _ = sender.send(disk.recorded_checksum(block)?);
-            Ok((BlockReply::Noted, Bulk::default()))
-        };
-        let task = DiskTask {
-            service,
-            work: WorkKind::Read,
-            deadline,
-            run,
-        };
-        self.run(task).await?;
-        let recorded = recorded.await.map_err(|_| BlockRefusal::Overloaded)?;
-        let key = (service, block);
-        self.checksums.insert(key, recorded, CHECKSUM_KEPT);
-        Ok(recorded)
     }
 
     /// Reads pages that are in the page cache. Never accesses the disk.
@@ -136,9 +112,7 @@ impl BlockService {
             .disk
             .read_cached(wanted.block, wanted.page, wanted.pages)?;
         if read.is_some() {
-            served
-                .latencies
-                .record(TimedOperation::Read, started.elapsed());
+            served.record_latency(WorkKind::Read, started.elapsed());
         }
         Ok(read)
     }

@@ -1,25 +1,26 @@
 //! Handles reports of damaged blocks: the disk checks them when idle, and the collector fetches the
 //! confirmed ones.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
 use eggs_block_store::{Disk, StoreError};
 use eggs_proto::block::{BlockRefusal, BlockReply, DamagedBlock};
-use eggs_proto::{BlockId, BlockServiceId, LIST_ENTRIES_MAX};
+use eggs_proto::{BlockId, LIST_ENTRIES_MAX};
 
 use crate::damage_reports::{BlockOwner, CheckResult, ReportDecision};
 use crate::disk_threads::WorkKind;
-use crate::{BlockMetrics, ServedDisks};
+use crate::{BlockMetrics, ServedDisk, ServedDisks};
 
 /// Takes a report and schedules the check. The reply does not wait for it.
 pub(crate) fn receive(
-    disks: &ServedDisks,
+    served: &Arc<ServedDisk>,
     metrics: &BlockMetrics,
-    (service, block): (BlockServiceId, BlockId),
+    block: BlockId,
     owner: BlockOwner,
 ) -> Result<BlockReply, BlockRefusal> {
-    let served = disks.get(service).ok_or(BlockRefusal::WrongService)?;
+    let service = served.disk.service();
     let count = |what| {
         let label = [("result", what)];
         metrics.reports.get_or_create(&label).inc();
@@ -51,27 +52,13 @@ pub(crate) fn receive(
 fn look(disk: &Disk, block: BlockId) -> CheckResult {
     match disk.check(block) {
         Ok(_) => CheckResult::Intact,
-        Err(StoreError::Io { .. } | StoreError::Fenced | StoreError::Missing) => {
-            CheckResult::Unknown
-        }
-        Err(StoreError::Refused(refusal)) => match refusal {
+        Err(StoreError::Refused(
             BlockRefusal::NotFound
             | BlockRefusal::WasErased
             | BlockRefusal::Damaged
-            | BlockRefusal::Unreadable => CheckResult::Damaged,
-            BlockRefusal::WrongService
-            | BlockRefusal::BadCertificate
-            | BlockRefusal::Expired
-            | BlockRefusal::BadPayload
-            | BlockRefusal::BadRange
-            | BlockRefusal::NoSpace
-            | BlockRefusal::DiskFailed(_)
-            | BlockRefusal::Overloaded
-            | BlockRefusal::Forbidden
-            | BlockRefusal::Malformed
-            | BlockRefusal::Unsupported
-            | BlockRefusal::Denied(_) => CheckResult::Unknown,
-        },
+            | BlockRefusal::Unreadable,
+        )) => CheckResult::Damaged,
+        Err(_) => CheckResult::Unknown,
     }
 }
 

@@ -1,34 +1,17 @@
-//! Requests with which a restore finds moved content (ADR 70). Only servers may send them.
+//! Requests with which a scrub finds blocks, and a restore finds moved content (ADR 70).
 
 use eggs_block_store::{Disk, StoreError};
 use eggs_proto::block::{BlockRefusal, BlockReply};
-use eggs_proto::hello::PeerRole;
-use eggs_proto::{BlockId, BlockServiceId, DESCRIBE_BLOCKS_MAX};
-use eggs_rpc::{Bulk, Peer};
-use tokio::time::Instant;
+use eggs_proto::{BlockId, DESCRIBE_BLOCKS_MAX, LOCATE_BLOCKS_MAX};
 
-use crate::disk_threads::WorkKind;
-use crate::service::{BlockResponse, BlockService, DiskTask};
-
-impl BlockService {
-    /// Runs a job for a server.
-    pub(crate) async fn run_for_server(
-        &self,
-        peer: &Peer,
-        (service, deadline): (BlockServiceId, Instant),
-        job: impl FnOnce(&Disk) -> Result<BlockReply, StoreError> + Send + 'static,
-    ) -> Result<BlockResponse, BlockRefusal> {
-        if peer.role != PeerRole::Server {
-            return Err(BlockRefusal::Forbidden);
-        }
-        self.run(DiskTask {
-            service,
-            work: WorkKind::Background,
-            deadline,
-            run: move |disk: &Disk| Ok((job(disk)?, Bulk::default())),
-        })
-        .await
+/// Finds the positions of blocks on the device, so that a scrub can read them in order.
+pub(crate) fn locate_blocks(disk: &Disk, blocks: &[BlockId]) -> Result<BlockReply, StoreError> {
+    if blocks.len() > LOCATE_BLOCKS_MAX {
+        return Err(BlockRefusal::Malformed.into());
     }
+    let positions = blocks.iter().map(|id| disk.position(*id).unwrap_or(0));
+    let positions = positions.collect();
+    Ok(BlockReply::Positions { positions })
 }
 
 /// Reads the checksums that the footers of these blocks have.

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
-use eggs_block_store::{Disk, EraseOrder, PipePool, WriteOrder};
+use eggs_block_store::{BlockList, Disk, EraseOrder, PipePool, WriteOrder};
 use eggs_cluster::ExpiringMap;
 use eggs_cluster::access::{AuditLog, needs};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
@@ -12,19 +12,17 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
     AdmissionVerdict, BlockId, BlockServiceId, CallError, CallResult, Checksum, ClientIdentity,
-    Feature, FeatureLevel, LOCATE_BLOCKS_MAX, MessageKind, PAYLOAD_BYTES_MAX, Refusal,
-    decode_request, encode,
+    Feature, FeatureLevel, MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
 };
 use eggs_rpc::{Answer, Bulk, Handler, Peer, Request, clock};
-use eggs_trace::{OpenStep, TraceContext, name_request};
+use eggs_trace::name_request;
 use tokio::time::Instant;
 
+use crate::disk_threads::WorkKind::{Background, Scrub};
 use crate::disk_threads::{Overloaded, WorkKind};
 use crate::identity_reads::IdentityReads;
-use crate::latencies::TimedOperation;
 use crate::memory_budget::MemoryBudget;
 use crate::metrics::reason;
-use crate::queued_request::QueuedRequest;
 use crate::read::PageRequest;
 use crate::{BlockMetrics, ServedDisks, reports, search};
 
@@ -80,14 +78,6 @@ type AdmissionRule = Box<dyn Fn(&ClientIdentity) -> (AdmissionVerdict, RateLimit
 
 /// A reply and its pages.
 pub(crate) type BlockResponse = (BlockReply, Bulk);
-
-/// A job for one disk.
-pub(crate) struct DiskTask<F> {
-    pub service: BlockServiceId,
-    pub work: WorkKind,
-    pub deadline: Instant,
-    pub run: F,
-}
 
 impl BlockService {
     /// Creates the service of these disks.
@@ -162,7 +152,12 @@ impl BlockService {
         let Request {
             payload, deadline, ..
         } = request;
-        match message {
+        let disk = |service| self.disks.get(service).ok_or(BlockRefusal::WrongService);
+        let disk_for_server = |service| match peer.role {
+            PeerRole::Server => disk(service),
+            PeerRole::Client => Err(BlockRefusal::Forbidden),
+        };
+        let reply = match message {
             BlockRequest::Write {
                 facts,
                 expiry,
@@ -173,7 +168,7 @@ impl BlockService {
                     expiry,
                     certificate,
                 };
-                self.write(peer, order, payload, deadline).await
+                self.write(peer, order, payload, deadline).await?
             }
             BlockRequest::Read {
                 service,
@@ -187,7 +182,7 @@ impl BlockService {
                     page,
                     pages,
                 };
-                self.read(peer, wanted, deadline).await
+                return self.read(peer, wanted, deadline).await;
             }
             BlockRequest::ReadKnown {
                 service,
@@ -202,7 +197,7 @@ impl BlockService {
                     page,
                     pages,
                 };
-                self.read_known(peer, wanted, checksum, deadline).await
+                return self.read_known(peer, wanted, checksum, deadline).await;
             }
             BlockRequest::Erase {
                 facts,
@@ -214,113 +209,64 @@ impl BlockService {
                     write_expiry,
                     certificate,
                 };
-                let (service, block) = (facts.service, facts.block);
-                let served = self.disks.get(service).cloned();
-                let run = move |disk: &Disk| {
+                let served = disk(facts.service)?;
+                let damage = served.damage.clone();
+                let job = move |disk: &Disk| {
                     let proof = disk.erase(&order, clock::earliest_date())?;
-                    if let Some(served) = served {
-                        served.damage.erased(block);
-                    }
-                    Ok((BlockReply::Erased { proof }, Bulk::default()))
+                    damage.erased(facts.block);
+                    Ok(BlockReply::Erased { proof })
                 };
-                self.run(DiskTask {
-                    service,
-                    work: WorkKind::Write,
-                    deadline,
-                    run,
-                })
-                .await
+                served.run_job(WorkKind::Write, deadline, job).await?
             }
             BlockRequest::Check { service, block } => {
-                let run = move |disk: &Disk| {
-                    let found = disk.check(block)?;
-                    let (checksum, size) = (found.checksum, found.size);
-                    Ok((BlockReply::Checked { checksum, size }, Bulk::default()))
-                };
-                self.run(DiskTask {
-                    service,
-                    work: WorkKind::Scrub,
-                    deadline,
-                    run,
-                })
-                .await
+                let job = move |disk: &Disk| disk.check(block);
+                let found = disk(service)?.run_job(Scrub, deadline, job).await?;
+                let (checksum, size) = (found.checksum, found.size);
+                BlockReply::Checked { checksum, size }
             }
             BlockRequest::List {
                 service,
                 after,
                 limit,
             } => {
-                let job = move |disk: &Disk| {
-                    let list = disk.list(after, limit)?;
-                    let (blocks, more) = (list.blocks, list.more);
-                    Ok(BlockReply::Blocks { blocks, more })
-                };
-                self.run_for_server(peer, (service, deadline), job).await
+                let served = disk_for_server(service)?;
+                let job = move |disk: &Disk| disk.list(after, limit);
+                let BlockList { blocks, more } = served.run_job(Background, deadline, job).await?;
+                BlockReply::Blocks { blocks, more }
             }
             BlockRequest::Describe { service, blocks } => {
+                let served = disk_for_server(service)?;
                 let job = move |disk: &Disk| search::describe(disk, &blocks);
-                self.run_for_server(peer, (service, deadline), job).await
+                served.run_job(Background, deadline, job).await?
             }
             BlockRequest::StoreForwards { service, forwards } => {
-                let job =
-                    move |disk: &Disk| disk.store_forwards(&forwards).map(|()| BlockReply::Noted);
-                self.run_for_server(peer, (service, deadline), job).await
+                let served = disk_for_server(service)?;
+                let job = move |disk: &Disk| disk.store_forwards(&forwards);
+                served.run_job(Background, deadline, job).await?;
+                BlockReply::Noted
             }
             BlockRequest::ReadForwards { service, from } => {
+                let served = disk_for_server(service)?;
                 let job = move |disk: &Disk| search::read_forwards(disk, from);
-                self.run_for_server(peer, (service, deadline), job).await
+                served.run_job(Background, deadline, job).await?
             }
             BlockRequest::Locate { service, blocks } => {
-                self.locate(peer, service, blocks, deadline).await
+                let served = disk_for_server(service)?;
+                let job = move |disk: &Disk| search::locate_blocks(disk, &blocks);
+                served.run_job(Scrub, deadline, job).await?
             }
             BlockRequest::Report {
                 service,
                 block,
                 file,
                 offset,
-            } => {
-                let heard =
-                    reports::receive(&self.disks, &self.metrics, (service, block), (file, offset))?;
-                Ok((heard, Bulk::default()))
-            }
+            } => reports::receive(disk(service)?, &self.metrics, block, (file, offset))?,
             BlockRequest::Damaged { service } => {
-                if peer.role != PeerRole::Server {
-                    return Err(BlockRefusal::Forbidden);
-                }
-                self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
-                let damaged = reports::damaged(&self.disks, &self.turn);
-                Ok((damaged, Bulk::default()))
+                disk_for_server(service)?;
+                reports::damaged(&self.disks, &self.turn)
             }
-        }
-    }
-
-    async fn locate(
-        &self,
-        peer: &Peer,
-        service: BlockServiceId,
-        blocks: Vec<BlockId>,
-        deadline: Instant,
-    ) -> Result<BlockResponse, BlockRefusal> {
-        if peer.role != PeerRole::Server {
-            return Err(BlockRefusal::Forbidden);
-        }
-        if blocks.len() > LOCATE_BLOCKS_MAX {
-            return Err(BlockRefusal::Malformed);
-        }
-        let run = move |disk: &Disk| {
-            let positions = blocks
-                .iter()
-                .map(|block| disk.position(*block).unwrap_or(0))
-                .collect();
-            Ok((BlockReply::Positions { positions }, Bulk::default()))
         };
-        self.run(DiskTask {
-            service,
-            work: WorkKind::Scrub,
-            deadline,
-            run,
-        })
-        .await
+        Ok((reply, Bulk::default()))
     }
 
     async fn write(
@@ -329,7 +275,7 @@ impl BlockService {
         order: WriteOrder,
         payload: Bytes,
         deadline: Instant,
-    ) -> Result<BlockResponse, BlockRefusal> {
+    ) -> Result<BlockReply, BlockRefusal> {
         let service = order.facts.service;
         let bytes = payload.len() as u64;
         // The payload is in memory already. Without this limit, a slow disk would take the memory
@@ -346,53 +292,12 @@ impl BlockService {
             if level.permits(&Feature::PACKS) {
                 disk.allow_packs();
             }
-            let proof = disk.write(&order, &payload, date)?;
-            Ok((BlockReply::Written { proof }, Bulk::default()))
+            disk.write(&order, &payload, date)
         };
-        let answer = self
-            .run(DiskTask {
-                service,
-                work,
-                deadline,
-                run,
-            })
-            .await?;
-        self.metrics.written.inc_by(bytes);
-        Ok(answer)
-    }
-
-    /// Runs a task on a thread of its disk. Fails at the deadline, or if the disk is stuck.
-    pub(crate) async fn run<F>(&self, task: DiskTask<F>) -> Result<BlockResponse, BlockRefusal>
-    where
-        F: FnOnce(&Disk) -> Result<BlockResponse, eggs_block_store::StoreError> + Send + 'static,
-    {
-        let DiskTask {
-            service,
-            work,
-            deadline,
-            run,
-        } = task;
         let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
-        let disk = served.clone();
-        let waiting = OpenStep::begin(|| "wait for a thread of the disk".to_owned());
-        let request = TraceContext::current();
-        let run = move || {
-            waiting.end();
-            let started = Instant::now();
-            let result = request.run(|| {
-                let step = OpenStep::begin(|| "access the disk".to_owned());
-                let result = run(&disk.disk);
-                step.end_with(&result);
-                result
-            });
-            // Refusals take no time and would distort the latencies.
-            if let (Ok(_), Some(kind)) = (&result, timed(work)) {
-                disk.latencies.record(kind, started.elapsed());
-            }
-            result.map_err(BlockRefusal::from)
-        };
-        let waiting = QueuedRequest { work, deadline };
-        waiting.run(&served.pool, run).await
+        let proof = served.run_job(work, deadline, run).await?;
+        self.metrics.written.inc_by(bytes);
+        Ok(BlockReply::Written { proof })
     }
 }
 
@@ -448,15 +353,6 @@ impl Handler for BlockService {
     fn limits(&self, identity: &ClientIdentity) -> RateLimits {
         let rule = self.admission.get();
         rule.map(|rule| rule(identity).1).unwrap_or_default()
-    }
-}
-
-/// How the latency of this kind of work is recorded, if at all.
-const fn timed(work: WorkKind) -> Option<TimedOperation> {
-    match work {
-        WorkKind::Read => Some(TimedOperation::Read),
-        WorkKind::Write => Some(TimedOperation::Write),
-        WorkKind::Background | WorkKind::Repair | WorkKind::Scrub => None,
     }
 }
 

@@ -69,9 +69,7 @@ impl Disk {
         for entry in fs::read_dir(path).map_err(failed())? {
             let found = entry.map_err(failed())?.path();
             if !ours.contains(&&found) && !found.ends_with("lost+found") {
-                return Err(OpenError::NotEmpty {
-                    path: path.to_owned(),
-                });
+                return Err(OpenError::NotEmpty(path.to_owned()));
             }
         }
         let make = |dir: &Path| match fs::create_dir(dir) {
@@ -236,9 +234,7 @@ fn lock(path: &Path) -> Result<File, OpenError> {
     let dir = File::open(path).map_err(OpenError::io("open disk directory", path))?;
     match flock(&dir, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(dir),
-        Err(rustix::io::Errno::WOULDBLOCK) => Err(OpenError::InUse {
-            path: path.to_owned(),
-        }),
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(OpenError::InUse(path.to_owned())),
         Err(error) => Err(OpenError::io("lock disk directory", path)(error.into())),
     }
 }

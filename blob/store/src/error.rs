@@ -19,23 +19,14 @@ pub enum OpenError {
         source: io::Error,
     },
     /// Another process uses the disk.
-    #[error("disk {path} is in use by another process: stop that one first")]
-    InUse {
-        /// The disk.
-        path: PathBuf,
-    },
+    #[error("disk {0} is in use by another process: stop that one first")]
+    InUse(PathBuf),
     /// The directory has no label.
-    #[error("{path} is not an EggsFS disk: it holds no file `label`")]
-    NotADisk {
-        /// The directory.
-        path: PathBuf,
-    },
+    #[error("{0} is not an EggsFS disk: it holds no file `label`")]
+    NotADisk(PathBuf),
     /// The directory for a new disk is not empty.
-    #[error("{path} cannot be made an EggsFS disk: it is not empty")]
-    NotEmpty {
-        /// The directory.
-        path: PathBuf,
-    },
+    #[error("{0} cannot be made an EggsFS disk: it is not empty")]
+    NotEmpty(PathBuf),
     /// The label is malformed.
     #[error(
         "the label of disk {path} is damaged ({reason}): restore it from a copy, its key is nowhere else"

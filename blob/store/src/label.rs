@@ -7,6 +7,7 @@ use std::io;
 use std::path::Path;
 
 use eggs_durable::WholeFile;
+use eggs_proto::hex::{from_hex, to_hex};
 use eggs_proto::{BlockServiceId, FailureDomainId, ServiceKey, StorageClass};
 use serde::{Deserialize, Serialize};
 
@@ -91,7 +92,7 @@ impl DiskLabel {
         let bytes = match read_limited(&paths.label) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(OpenError::NotADisk { path: path() });
+                return Err(OpenError::NotADisk(path()));
             }
             Err(error) => return Err(OpenError::io("read disk label", &paths.label)(error)),
         };
@@ -127,11 +128,10 @@ impl DiskLabel {
     }
 
     fn to_text(&self) -> LabelText {
-        let key = self.key.as_bytes().iter();
         LabelText {
             format_version: self.layout as u32,
             service: self.service.to_string(),
-            key: key.map(|byte| format!("{byte:02x}")).collect(),
+            key: to_hex(self.key.as_bytes()),
             class: self.class,
             failure_domain: self.domain.0,
         }
@@ -139,14 +139,7 @@ impl DiskLabel {
 
     fn from_text(text: &LabelText) -> Option<Self> {
         let service = u64::from_str_radix(&text.service, 16).ok()?;
-        let digits = text.key.as_bytes();
-        let mut key = [0; 32];
-        if service == 0 || digits.len() != 64 || !digits.iter().all(u8::is_ascii_hexdigit) {
-            return None;
-        }
-        for (byte, pair) in key.iter_mut().zip(digits.chunks_exact(2)) {
-            *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
-        }
+        let key = from_hex(&text.key).filter(|_| service != 0)?;
         Some(Self {
             service: BlockServiceId(service),
             key: ServiceKey::new(key),

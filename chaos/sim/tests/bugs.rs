@@ -133,7 +133,7 @@ bugs! {
 #[test]
 fn every_bug_is_hunted() {
     let listed: BTreeSet<Bug> = LISTED.iter().copied().collect();
-    assert_eq!(listed, Bug::ALL.into_iter().collect());
+    assert_eq!(listed, Bug::ALL.iter().copied().collect());
 }
 
 /// The suite of `tests/sim/determinism.rs` alone must see what makes a machine depend on the world.

@@ -11,4 +11,4 @@ mod directory;
 mod whole_file;
 
 pub use directory::{make_directory, sync_directory};
-pub use whole_file::{WholeFile, replace_file};
+pub use whole_file::{WholeFile, ignore_missing, replace_file};

@@ -24,10 +24,7 @@ pub struct WholeFile<'a> {
 impl WholeFile<'_> {
     /// Replaces the file.
     pub fn write(&self, bytes: &[u8]) -> io::Result<()> {
-        match fs::remove_file(self.unfinished) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            Ok(()) | Err(_) => {}
-        }
+        ignore_missing(fs::remove_file(self.unfinished))?;
         // A new file has exactly these permissions, and no other process has it open.
         let mut file = OpenOptions::new()
             .write(true)
@@ -52,4 +49,12 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
         mode: 0o600,
     };
     file.write(bytes)
+}
+
+/// Turns the removal of a missing file or directory into a success.
+pub fn ignore_missing(removal: io::Result<()>) -> io::Result<()> {
+    match removal {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other,
+    }
 }

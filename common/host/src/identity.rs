@@ -1,14 +1,15 @@
 //! The identity of a process before its replicas vote, and a new one if the old one is lost.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use eggs_cluster::GroupError;
+use eggs_proto::Refusal;
 use eggs_proto::registry::{ClaimName, ConfirmName, NameSuccessor, Succession};
-use eggs_proto::{NodeId, Refusal, Time};
 use eggs_raft::lost_store;
 
 use crate::error::remedy;
-use crate::{HostError, LabelError, NameBinding, ReplicaHost};
+use crate::label::failed;
+use crate::{HostError, NameBinding, ReplicaHost};
 
 /// Timeout of a request to the registry.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -19,15 +20,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How long the process waits for its new name. After that it ends with the reason, and its
 /// supervisor restarts it.
 const SUCCESSION_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// What is missing from the data directory at the start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum MissingPart {
-    /// The directory is empty, but another directory has acted as this process.
-    Directory,
-    /// The directory belongs to this process, but its store is missing.
-    Store,
-}
 
 impl ReplicaHost {
     /// Returns true if the registry has not bound the name of the process to its directory. Then no
@@ -48,15 +40,8 @@ impl ReplicaHost {
     /// the block servers remember.
     pub fn begin_era(&self) -> Result<(), HostError> {
         let gate = self.recovery.gate();
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-        let now = since.map_or(0, |since| since.as_millis());
-        let now = Time(u64::try_from(now).unwrap_or(u64::MAX));
-        let stored = gate.hear(gate.record().newest.anew(now));
-        Ok(stored.map_err(|source| LabelError::Io {
-            action: "store the founding in",
-            path: self.directory.path.clone(),
-            source,
-        })?)
+        let stored = gate.hear(gate.record().newest.anew(eggs_rpc::clock::wall()));
+        Ok(stored.map_err(|error| failed("store the founding in", &self.directory.path, error))?)
     }
 
     /// Refuses a directory from before a restore, whose name a new one has got. Its replicas have
@@ -82,8 +67,8 @@ impl ReplicaHost {
         let node = self.identity.node;
         let grace = self.rebuild_empty_after;
         let grace = grace.ok_or(HostError::NameTaken(node))?;
-        self.wait_for_objections(MissingPart::Directory, grace)
-            .await;
+        let what = "the directory is empty, but another one has acted as this process";
+        self.wait_for_objections(what, grace).await;
         self.succeed().await
     }
 
@@ -112,7 +97,8 @@ impl ReplicaHost {
                 dir: self.directory.path.clone(),
             });
         };
-        self.wait_for_objections(MissingPart::Store, grace).await;
+        let what = "the store of this process is gone from its directory";
+        self.wait_for_objections(what, grace).await;
         if lost_store::is_gone(&self.directory.path) {
             self.give_up_name().await?;
         }
@@ -120,13 +106,7 @@ impl ReplicaHost {
     }
 
     /// Leaves the operator time to stop the process before its replicas count as lost.
-    async fn wait_for_objections(&self, missing: MissingPart, grace: Duration) {
-        let what = match missing {
-            MissingPart::Directory => {
-                "the directory is empty, but another one has acted as this process"
-            }
-            MissingPart::Store => "the store of this process is gone from its directory",
-        };
+    async fn wait_for_objections(&self, what: &str, grace: Duration) {
         let node = self.identity.node;
         tracing::warn!(
             %node, dir = %self.directory.path.display(), seconds = grace.as_secs(), remedy = remedy(node),
@@ -145,16 +125,17 @@ impl ReplicaHost {
     /// Waits for a new name. The registry decides when the old one counts as lost.
     async fn succeed(&mut self) -> Result<(), HostError> {
         // The identity of the old directory, if it still exists and is damaged, and of the next.
-        let about = match self.identity.given_up {
+        let (was, incarnation) = match self.identity.given_up {
             Some(next) => (Some(self.identity.incarnation), next),
             None => (None, self.identity.incarnation),
         };
-        self.wait_for_name(about).await
+        self.wait_for_name(was, incarnation).await
     }
 
     pub(crate) async fn wait_for_name(
         &mut self,
-        about: (Option<u64>, u64),
+        was: Option<u64>,
+        incarnation: u64,
     ) -> Result<(), HostError> {
         let old = self.identity.node;
         let begin = Instant::now();
@@ -162,13 +143,14 @@ impl ReplicaHost {
         while begin.elapsed() < SUCCESSION_TIMEOUT {
             let request = NameSuccessor {
                 node: old,
-                was: about.0,
-                incarnation: about.1,
+                was,
+                incarnation,
             };
             let why = match self.cluster.registry(request, TIMEOUT).await {
                 Ok(Succession::Named { node, places }) => {
                     tracing::warn!(lost = %old, %node, "the replicas of this process are lost: it gives up its name and is rebuilt under a new one");
-                    return self.act_as((node, places));
+                    self.identity = self.directory.begin_again(&self.identity, node, places)?;
+                    return Ok(());
                 }
                 Ok(Succession::Waits(wait)) => wait.to_string(),
                 Err(GroupError::Refused(Refusal::Exists | Refusal::NotFound)) => {
@@ -186,10 +168,5 @@ impl ReplicaHost {
             node: old,
             why: told,
         })
-    }
-
-    fn act_as(&mut self, named: (NodeId, Vec<NodeId>)) -> Result<(), HostError> {
-        self.identity = self.directory.begin_again(&self.identity, named)?;
-        Ok(())
     }
 }

@@ -14,19 +14,19 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use eggs_cluster::SUPPORTED_LEVELS;
-use eggs_durable::{WholeFile, make_directory};
+use eggs_durable::{make_directory, replace_file};
 use eggs_proto::{FeatureLevel, NodeId};
 use eggs_raft::lost_store;
 use serde::{Deserialize, Serialize};
 
-/// The layout of stored values. Unlike a feature level, it has no upgrade. Labels of layout 1 do
-/// not have the field.
+/// The layout of stored values. Unlike a feature level, it has no upgrade.
 const LAYOUT: u32 = 5;
 
-const REGISTRY_PROGRAM: &str = "eggsshuckle";
+const LABEL_FILE: &str = "LABEL";
 
 /// Whether the registry has bound the name of the process to its directory.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum NameBinding {
     /// Not known. No replica has started.
     New,
@@ -64,46 +64,15 @@ pub struct ProcessIdentity {
 #[derive(Debug, Serialize, Deserialize)]
 struct DirectoryLabel {
     format: FeatureLevel,
-    layout: Option<u32>,
-    #[serde(flatten)]
-    owner: LabelOwner,
+    layout: u32,
+    node: String,
+    cluster: Option<String>,
+    binding: NameBinding,
     incarnation: u64,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     places: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     given_up: Option<u64>,
-}
-
-/// The fields that differ between the registry and the metadata servers.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(untagged)]
-enum LabelOwner {
-    Registry {
-        program: String,
-        node: String,
-        cluster: String,
-        past: ReplicaHistory,
-    },
-    Metadata {
-        process: String,
-        standing: MetadataBinding,
-    },
-}
-
-/// [`NameBinding`] in a label of the registry.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum ReplicaHistory {
-    None,
-    Some { founders: Vec<u64> },
-}
-
-/// [`NameBinding`] in a label of a metadata server.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-enum MetadataBinding {
-    New,
-    Settled,
 }
 
 /// The fields that labels of all formats have.
@@ -137,7 +106,9 @@ pub enum LabelError {
         found: FeatureLevel,
     },
     /// The directory belongs to another process.
-    #[error("{path} (--dir) belongs to {found}, {wanted}; give each process its own directory")]
+    #[error(
+        "{path} (--dir) belongs to {found}, not to {wanted}; give each process its own directory"
+    )]
     Owner {
         /// The directory.
         path: PathBuf,
@@ -147,13 +118,8 @@ pub enum LabelError {
         wanted: String,
     },
     /// The directory has files but no label.
-    #[error("{path} (--dir) is not empty and has no {label}; use an empty directory")]
-    NotEmpty {
-        /// The directory.
-        path: PathBuf,
-        /// The name of the label.
-        label: &'static str,
-    },
+    #[error("{0} (--dir) is not empty and has no file {LABEL_FILE}; use an empty directory")]
+    NotEmpty(PathBuf),
     /// The directory has values that this program cannot read.
     #[error(
         "{path} (--dir) has data of layout {found}, and this program reads only layout {LAYOUT}; \
@@ -198,14 +164,14 @@ impl DataDirectory {
     pub fn claim(&self) -> Result<ProcessIdentity, LabelError> {
         let dir = &self.path;
         make_directory(dir).map_err(|source| failed("create", dir, source))?;
-        let path = dir.join(self.file());
+        let path = dir.join(LABEL_FILE);
         match fs::read(&path) {
             Ok(text) => self.check(&path, &text),
             Err(error) if error.kind() == ErrorKind::NotFound => {
                 self.check_empty()?;
                 let identity = ProcessIdentity {
                     node: self.process,
-                    incarnation: random()?,
+                    incarnation: draw_incarnation()?,
                     binding: NameBinding::New,
                     places: Vec::new(),
                     given_up: None,
@@ -222,8 +188,10 @@ impl DataDirectory {
         let _alone = CHANGING.lock();
         let label = DirectoryLabel {
             format: self.level(),
-            layout: Some(LAYOUT),
-            owner: self.owner(identity.node, &identity.binding),
+            layout: LAYOUT,
+            node: identity.node.to_string(),
+            cluster: self.cluster.clone(),
+            binding: identity.binding.clone(),
             incarnation: identity.incarnation,
             places: identity.places.iter().map(NodeId::to_string).collect(),
             given_up: identity.given_up,
@@ -233,7 +201,7 @@ impl DataDirectory {
 
     /// The level in the label; the first one if there is no label yet, or a damaged one.
     fn level(&self) -> FeatureLevel {
-        let text = fs::read(self.path.join(self.file())).unwrap_or_default();
+        let text = fs::read(self.path.join(LABEL_FILE)).unwrap_or_default();
         let label = serde_json::from_slice(&text);
         label.map_or(FeatureLevel::FIRST, |FormatOnly { format }| format)
     }
@@ -245,7 +213,7 @@ impl DataDirectory {
         if self.level() >= level {
             return Ok(());
         }
-        let path = self.path.join(self.file());
+        let path = self.path.join(LABEL_FILE);
         let text = fs::read(&path).map_err(|source| failed("read", &path, source))?;
         let label = serde_json::from_slice::<DirectoryLabel>(&text);
         let label = label.map_err(|_| LabelError::Malformed { path })?;
@@ -256,23 +224,17 @@ impl DataDirectory {
     }
 
     fn write(&self, label: &DirectoryLabel) -> Result<(), LabelError> {
-        let file = self.file();
-        let file = WholeFile {
-            path: &self.path.join(file),
-            unfinished: &self.path.join(unfinished(file)),
-            mode: 0o600,
-        };
         let write = || {
             let mut text = serde_json::to_vec_pretty(label)?;
             text.push(b'\n');
-            file.write(&text)
+            replace_file(&self.path.join(LABEL_FILE), &text)
         };
         write().map_err(|source| failed("write to", &self.path, source))
     }
 
     /// Marks the store as lost or damaged. Only an operator can make a later start open it.
     pub fn give_up(&self, identity: ProcessIdentity) -> Result<ProcessIdentity, LabelError> {
-        let given_up = Some(identity.given_up.map_or_else(random, Ok)?);
+        let given_up = Some(identity.given_up.map_or_else(draw_incarnation, Ok)?);
         let identity = ProcessIdentity {
             given_up,
             ..identity
@@ -285,7 +247,8 @@ impl DataDirectory {
     pub(crate) fn begin_again(
         &self,
         identity: &ProcessIdentity,
-        (node, places): (NodeId, Vec<NodeId>),
+        node: NodeId,
+        places: Vec<NodeId>,
     ) -> Result<ProcessIdentity, LabelError> {
         lost_store::put_away(&self.path)
             .map_err(|source| failed("put away the lost store in", &self.path, source))?;
@@ -308,37 +271,6 @@ impl DataDirectory {
             .map_err(|source| failed("remove what is left of a lost store in", &self.path, source))
     }
 
-    /// The name of the label file.
-    const fn file(&self) -> &'static str {
-        match self.cluster {
-            Some(_) => "LABEL",
-            None => "label.json",
-        }
-    }
-
-    /// The owner in the label of this process under the name `node`.
-    fn owner(&self, node: NodeId, binding: &NameBinding) -> LabelOwner {
-        let node = node.to_string();
-        match &self.cluster {
-            Some(cluster) => LabelOwner::Registry {
-                program: REGISTRY_PROGRAM.to_owned(),
-                node,
-                cluster: cluster.clone(),
-                past: match binding.clone() {
-                    NameBinding::New => ReplicaHistory::None,
-                    NameBinding::Settled { founders } => ReplicaHistory::Some { founders },
-                },
-            },
-            None => LabelOwner::Metadata {
-                process: node,
-                standing: match binding {
-                    NameBinding::New => MetadataBinding::New,
-                    NameBinding::Settled { .. } => MetadataBinding::Settled,
-                },
-            },
-        }
-    }
-
     /// Checks that the directory belongs to this process.
     fn check(&self, path: &Path, text: &[u8]) -> Result<ProcessIdentity, LabelError> {
         let malformed = || LabelError::Malformed {
@@ -352,33 +284,25 @@ impl DataDirectory {
             });
         }
         let label: DirectoryLabel = serde_json::from_slice(text).map_err(|_| malformed())?;
-        if label.layout != Some(LAYOUT) {
+        if label.layout != LAYOUT {
             return Err(LabelError::Layout {
                 path: self.path.clone(),
-                found: label.layout.unwrap_or(1),
+                found: label.layout,
             });
         }
-        let owner = label.owner;
-        let binding = owner.binding();
-        let node: Option<NodeId> = owner.node().parse().ok();
-        let is_ours =
-            |node: &NodeId| node.place() == self.process && self.owner(*node, &binding) == owner;
-        let Some(node) = node.filter(is_ours) else {
-            let own = self.owner(self.process, &binding);
+        let node: NodeId = label.node.parse().map_err(|_| malformed())?;
+        if node.place() != self.process || label.cluster != self.cluster {
             return Err(LabelError::Owner {
                 path: self.path.clone(),
-                found: owner.to_string(),
-                wanted: match own {
-                    LabelOwner::Registry { .. } => format!("not to {own}"),
-                    LabelOwner::Metadata { .. } => format!("this is {own}"),
-                },
+                found: describe_owner(&label.node, label.cluster.as_deref()),
+                wanted: describe_owner(&self.process.to_string(), self.cluster.as_deref()),
             });
-        };
+        }
         let places = label.places.iter().map(|place| place.parse());
         Ok(ProcessIdentity {
             node,
             incarnation: label.incarnation,
-            binding,
+            binding: label.binding,
             places: places.collect::<Result<_, _>>().map_err(|_| malformed())?,
             given_up: label.given_up,
         })
@@ -392,67 +316,25 @@ impl DataDirectory {
         }
         let list = || fs::read_dir(&self.path)?.collect::<io::Result<Vec<_>>>();
         let entries = list().map_err(|source| failed("list", &self.path, source))?;
-        let unfinished = unfinished(self.file());
+        let unfinished = format!("{LABEL_FILE}.new");
         if entries.iter().all(|entry| entry.file_name() == *unfinished) {
             return Ok(());
         }
-        Err(LabelError::NotEmpty {
-            path: self.path.clone(),
-            label: self.file(),
-        })
+        Err(LabelError::NotEmpty(self.path.clone()))
     }
 }
 
-impl LabelOwner {
-    fn node(&self) -> &str {
-        match self {
-            Self::Registry { node, .. } => node,
-            Self::Metadata { process, .. } => process,
-        }
-    }
-
-    fn binding(&self) -> NameBinding {
-        match self {
-            Self::Registry { past, .. } => match past {
-                ReplicaHistory::None => NameBinding::New,
-                ReplicaHistory::Some { founders } => NameBinding::Settled {
-                    founders: founders.clone(),
-                },
-            },
-            Self::Metadata { standing, .. } => match standing {
-                MetadataBinding::New => NameBinding::New,
-                MetadataBinding::Settled => NameBinding::BOUND,
-            },
-        }
-    }
+pub(crate) fn draw_incarnation() -> Result<u64, LabelError> {
+    getrandom::u64().map_err(|_| LabelError::NoEntropy)
 }
 
-impl std::fmt::Display for LabelOwner {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Registry {
-                program,
-                node,
-                cluster,
-                ..
-            } => write!(f, "{program} {node} of cluster `{cluster}`"),
-            Self::Metadata { process, .. } => f.write_str(process),
-        }
-    }
+fn describe_owner(node: &str, cluster: Option<&str>) -> String {
+    cluster.map_or(node.to_owned(), |name| {
+        format!("{node} of cluster `{name}`")
+    })
 }
 
-/// The label is written to this file, and then renamed.
-fn unfinished(file: &str) -> String {
-    format!("{file}.new")
-}
-
-fn random() -> Result<u64, LabelError> {
-    let mut random = [0; 8];
-    getrandom::fill(&mut random).map_err(|_| LabelError::NoEntropy)?;
-    Ok(u64::from_le_bytes(random))
-}
-
-fn failed(action: &'static str, path: &Path, source: io::Error) -> LabelError {
+pub(crate) fn failed(action: &'static str, path: &Path, source: io::Error) -> LabelError {
     LabelError::Io {
         action,
         path: path.to_owned(),
@@ -485,13 +367,13 @@ mod tests {
         let labels = [
             (
                 "LABEL",
-                r#"{"format":1,"layout":5,"program":"eggsshuckle","node":"shuckle1000003","cluster":"eggsfs",
-                "past":{"some":{"founders":[5]}},"incarnation":18446744073709551615,"places":["shuckle3"]}"#,
+                r#"{"format":1,"layout":5,"node":"shuckle1000003","cluster":"eggsfs",
+                "binding":{"settled":{"founders":[5]}},"incarnation":18446744073709551615,"places":["shuckle3"]}"#,
                 vec![5],
             ),
             (
-                "label.json",
-                r#"{"format":1,"layout":5,"process":"shard1000003","standing":"settled",
+                "LABEL",
+                r#"{"format":1,"layout":5,"node":"shard1000003","cluster":null,"binding":{"settled":{"founders":[]}},
                 "incarnation":18446744073709551615,"places":["shard3"]}"#,
                 vec![],
             ),
@@ -512,7 +394,7 @@ mod tests {
             directory.keep(&identity).unwrap();
             let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
             assert_eq!(json(&fs::read_to_string(&path).unwrap()), json(text));
-            fs::write(&path, text.replace(r#""layout":5,"#, "")).unwrap();
+            fs::write(&path, text.replace(r#""layout":5"#, r#""layout":1"#)).unwrap();
             let refused = directory.claim();
             assert!(matches!(refused, Err(LabelError::Layout { found: 1, .. })));
         }
@@ -530,7 +412,7 @@ mod tests {
                 ..directory.clone()
             };
             assert!(matches!(other.claim(), Err(LabelError::Owner { .. })));
-            let path = directory.path.join(directory.file());
+            let path = directory.path.join(LABEL_FILE);
             for unknown in [0, SUPPORTED_LEVELS.newest.0 + 1] {
                 let text = format!(r#"{{"format":{unknown},"process":"shard3"}}"#);
                 fs::write(&path, &text).unwrap();
@@ -602,7 +484,9 @@ mod tests {
             let number = given_up.given_up.unwrap();
             assert_ne!(number, old.incarnation);
             let named = (old.node.successor().unwrap(), vec![old.node]);
-            let begun = directory.begin_again(&given_up, named.clone()).unwrap();
+            let begun = directory
+                .begin_again(&given_up, named.0, named.1.clone())
+                .unwrap();
             assert_eq!((begun.node, begun.incarnation), (named.0, number));
             assert_eq!(directory.claim().unwrap(), begun);
             assert!(
@@ -611,7 +495,10 @@ mod tests {
             );
             // A crash happens after the store is moved away and before the label is written. The
             // moved store must survive.
-            assert_eq!(directory.begin_again(&given_up, named).unwrap(), begun);
+            assert_eq!(
+                directory.begin_again(&given_up, named.0, named.1).unwrap(),
+                begun
+            );
             assert!(dir.join("raft.lost/CURRENT").exists());
             directory.rebuilt(begun).unwrap();
             assert!(directory.claim().unwrap().places.is_empty());

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use eggs_cluster::ClusterClient;
 use eggs_proto::FeatureLevel;
-use tokio_util::sync::CancellationToken;
 
 use crate::DataDirectory;
 
@@ -13,25 +12,14 @@ const PERIOD: Duration = Duration::from_secs(2);
 /// Timeout of a request for the map.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Keeps the level in the label current until `stop`.
-pub(crate) async fn note_levels(
-    cluster: ClusterClient,
-    directory: DataDirectory,
-    stop: CancellationToken,
-) {
+/// Keeps the level in the label current.
+pub(crate) async fn note_levels(cluster: ClusterClient, directory: DataDirectory) {
     let mut noted = FeatureLevel::FIRST;
-    while stop
-        .run_until_cancelled(tokio::time::sleep(PERIOD))
-        .await
-        .is_some()
-    {
-        // An unreachable registry raises no level.
-        let Some(Ok(())) = stop
-            .run_until_cancelled(cluster.refresh_unconfirmed(TIMEOUT))
-            .await
-        else {
-            continue;
-        };
+    loop {
+        tokio::time::sleep(PERIOD).await;
+        if cluster.refresh_unconfirmed(TIMEOUT).await.is_err() {
+            continue; // an unreachable registry raises no level
+        }
         let level = cluster.map().level;
         if level <= noted {
             continue;

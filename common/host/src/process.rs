@@ -159,7 +159,8 @@ impl ReplicaHost {
                 }
             }
         });
-        tasks.spawn(note_levels(cluster(), self.directory.clone(), stop.clone()));
+        let noting = note_levels(cluster(), self.directory.clone());
+        tasks.spawn(stop.clone().run_until_cancelled_owned(noting));
         let (told, heard) = (node.clone(), node.clone());
         let known = move || (!told.is_at_rest()).then(|| told.decided_members());
         let hear = move |newer: &[GroupMembers]| heard.hear_of_members(newer);

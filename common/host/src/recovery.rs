@@ -26,7 +26,7 @@ use eggs_rpc::FoundingGate;
 use futures::future::join_all;
 use parking_lot::Mutex;
 
-use crate::{DataDirectory, HostError, LabelError, NameBinding, ProcessIdentity};
+use crate::{DataDirectory, HostError, NameBinding, ProcessIdentity};
 
 /// The file of the plan. It is in the store, because it is void without the store.
 const PLAN: &str = "recovery";
@@ -52,11 +52,7 @@ impl RecoveryAgent {
         directory: &DataDirectory,
         identity: &ProcessIdentity,
     ) -> Result<Arc<Self>, HostError> {
-        let failed = |source| LabelError::Io {
-            action: "read the founding of",
-            path: directory.path.clone(),
-            source,
-        };
+        let failed = |source| crate::label::failed("read the founding of", &directory.path, source);
         let path = directory.path.join(STORE).join(PLAN);
         // Without a readable plan the process counts as lost, which is safe.
         let plan = std::fs::read(&path).ok().and_then(|b| decode(&b).ok());

@@ -5,20 +5,21 @@
 //! registry has seen a live majority without it.
 
 use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::{self};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_cluster::{ClusterClient, GroupError};
-use eggs_durable::{WholeFile, sync_directory};
+use eggs_durable::{ignore_missing, replace_file, sync_directory};
 use eggs_proto::registry::{GetStorePosition, ReportReplicas};
 use eggs_proto::replicas::{ReplicaReport, StorePosition};
 use eggs_proto::{NodeId, ProcessRole};
 use eggs_raft::lost_store::STORE;
 use eggs_raft::{Node, ResetCheck};
 
-use crate::{HostError, LabelError, ReplicaHost};
+use crate::label::{draw_incarnation, failed};
+use crate::{HostError, ReplicaHost};
 
 /// This file in a store makes the process ask for a new name. It holds the incarnation under that
 /// name, or nothing yet.
@@ -72,13 +73,8 @@ impl ReplicaHost {
         if let Ok(next) = noted.trim().parse() {
             return Ok(next);
         }
-        let next = getrandom::u64().map_err(|_| LabelError::NoEntropy)?;
-        let file = WholeFile {
-            path: &path,
-            unfinished: &path.with_extension("new"),
-            mode: 0o600,
-        };
-        let written = file.write(format!("{next}\n").as_bytes());
+        let next = draw_incarnation()?;
+        let written = replace_file(&path, format!("{next}\n").as_bytes());
         written.map_err(|source| self.not_written(source))?;
         Ok(next)
     }
@@ -86,23 +82,15 @@ impl ReplicaHost {
     /// Forgets that a store which has started on the operator's word is an older copy.
     pub(crate) fn forget_reset(&self) -> Result<(), HostError> {
         for name in [RESET, TRUSTED] {
-            match fs::remove_file(self.in_store(name)) {
-                Err(error) if error.kind() != ErrorKind::NotFound => {
-                    return Err(self.not_written(error));
-                }
-                Ok(()) | Err(_) => {}
-            }
+            let removed = ignore_missing(fs::remove_file(self.in_store(name)));
+            removed.map_err(|source| self.not_written(source))?;
         }
         let synced = sync_directory(&self.directory.path.join(STORE));
         synced.map_err(|source| self.not_written(source))
     }
 
     fn not_written(&self, source: io::Error) -> HostError {
-        HostError::Directory(LabelError::Io {
-            action: "write to",
-            path: self.directory.path.join(STORE),
-            source,
-        })
+        failed("write to", &self.directory.path.join(STORE), source).into()
     }
 
     /// Waits for a new name, and then puts the older copy away.
@@ -116,7 +104,7 @@ impl ReplicaHost {
         // The label keeps the old name until then. And the registry waits for the silence of that
         // name, as for an empty directory, because the original of a copy may still run.
         self.identity.given_up = Some(next);
-        self.wait_for_name((None, next)).await
+        self.wait_for_name(None, next).await
     }
 }
 

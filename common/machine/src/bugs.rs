@@ -9,9 +9,22 @@
 /// Whether bugs can be planted in this build.
 pub const COMPILED_IN: bool = cfg!(feature = "bugs");
 
-/// A deliberate bug.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Bug {
+macro_rules! declare_bugs {
+    ($($(#[$doc:meta])* $bug:ident,)*) => {
+        /// A deliberate bug.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum Bug {
+            $($(#[$doc])* $bug,)*
+        }
+
+        impl Bug {
+            /// All bugs.
+            pub const ALL: &[Self] = &[$(Self::$bug),*];
+        }
+    };
+}
+
+declare_bugs! {
     /// The leader answers a change before it is committed.
     ReplyBeforeCommit,
     /// The reply table loses its records.
@@ -139,75 +152,6 @@ pub enum Bug {
     ClockRead,
     /// A decision depends on the order of a hash map.
     HashOrder,
-}
-
-impl Bug {
-    /// All bugs.
-    pub const ALL: [Self; 63] = [
-        Self::ReplyBeforeCommit,
-        Self::DedupRecordLost,
-        Self::TimeRunsBackwards,
-        Self::SteadyTimeFollowsDate,
-        Self::LatestClockWins,
-        Self::VersionOlderThanReplaced,
-        Self::LockLeakedOnAbort,
-        Self::RollbackWithWrongCreationTime,
-        Self::ExpiredTransientLinkable,
-        Self::UnlinkIgnoresOwnership,
-        Self::CollectIgnoresOwnership,
-        Self::ProofOfAnotherBlockAccepted,
-        Self::LoopCheckBeforeCommit,
-        Self::CursorThatSkips,
-        Self::UsageCountedTwice,
-        Self::CarrierNotUpdated,
-        Self::CarriedTwice,
-        Self::GarbageErasedForgotten,
-        Self::GarbageRecordDropped,
-        Self::StaleReportApplied,
-        Self::SnapshotCollectedTooYoung,
-        Self::PendingBlocksForgotten,
-        Self::DestroyWithoutDeadline,
-        Self::UnlinkIgnoresLock,
-        Self::ReaderIgnoresLock,
-        Self::DetachIgnoresEntries,
-        Self::ReplacedFileNotOwned,
-        Self::ParentNotNoted,
-        Self::RefusalLeavesTraces,
-        Self::TombstoneForgotten,
-        Self::XattrModeIgnored,
-        Self::XattrsOutliveInode,
-        Self::TotalsReportedTwice,
-        Self::OldTotalsTaken,
-        Self::MovedTotalsForgotten,
-        Self::ChangedTotalsSettled,
-        Self::BeatCountsForDeadDisks,
-        Self::OutageCountsAsSilence,
-        Self::ServiceTakenTwice,
-        Self::LastNameTakesFile,
-        Self::FirstReferenceTakesFile,
-        Self::OutdatedBaseAccepted,
-        Self::AppendLosesTail,
-        Self::DraftDestroyed,
-        Self::ConflictingLockGranted,
-        Self::LeaseNotAwaited,
-        Self::FileLeaseNotAwaited,
-        Self::LongLeaseForgotten,
-        Self::DraftNotRecalled,
-        Self::SharedBlocksDiscarded,
-        Self::SharersNotHealed,
-        Self::OutdatedConversionAccepted,
-        Self::ConvertedSpaceNotCounted,
-        Self::UnansweredStepDone,
-        Self::LostReportSettled,
-        Self::UnknownSizeForgotten,
-        Self::RegistrationNotRepeated,
-        Self::MissingBlocksNotHealed,
-        Self::SilenceInOldMap,
-        Self::OldTransactionsDropped,
-        Self::HiddenCounter,
-        Self::ClockRead,
-        Self::HashOrder,
-    ];
 }
 
 /// Returns true if the bug is planted in this thread.

@@ -5,7 +5,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::bugs::{Bug, planted};
 use crate::log_clock::{ClockReading, LogClock};
-use crate::read_cache::ReadCache;
 use crate::replies::ReplyTable;
 use crate::{Changes, Fault, Outcome, Overlay, StateMachine, StoreRead};
 
@@ -63,13 +62,6 @@ pub fn apply_entry(
     base: &dyn StoreRead,
     entry: &Entry,
 ) -> Result<AppliedEntry, Fault> {
-    let cache = ReadCache::new(base);
-    // A single command reads hardly any key twice, so the cache would not pay.
-    let base: &dyn StoreRead = if entry.commands.len() > 1 {
-        &cache
-    } else {
-        base
-    };
     let view = Overlay::new(base);
     let clock = LogClock::read(&view)?;
     let mut applying = EntryInProgress {

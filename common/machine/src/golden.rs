@@ -43,19 +43,14 @@ fn hex(bytes: &[u8]) -> String {
     if bytes.is_empty() {
         return EMPTY.to_owned();
     }
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    eggs_proto::hex::to_hex(bytes)
 }
 
 fn bytes(word: &str) -> Vec<u8> {
     if word == EMPTY {
         return Vec::new();
     }
-    let digits = word.as_bytes().chunks(2);
-    let byte = |pair: &[u8]| {
-        let pair = std::str::from_utf8(pair).expect("hexadecimal digits are text");
-        u8::from_str_radix(pair, 16).expect("two hexadecimal digits")
-    };
-    digits.map(byte).collect()
+    eggs_proto::hex::from_hex(word).expect("hexadecimal digits")
 }
 
 #[cfg(test)]

@@ -13,7 +13,6 @@ mod key_range;
 mod log_clock;
 mod memory;
 mod overlay;
-mod read_cache;
 mod replies;
 mod row;
 mod skipped_id;

@@ -39,10 +39,7 @@ impl FaultReporter {
     pub(crate) async fn wait(&self) -> String {
         let mut watch = self.first.subscribe();
         let first = watch.wait_for(Option::is_some).await;
-        let first = first.map(|first| first.clone().unwrap_or_default());
-        match first {
-            Ok(first) => first,
-            Err(_) => std::future::pending().await, // unreachable: `self` holds the sender
-        }
+        let first = first.expect("this reporter keeps the sender");
+        first.clone().unwrap_or_default()
     }
 }

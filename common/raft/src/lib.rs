@@ -39,8 +39,13 @@ mod error;
 mod fatal;
 mod group;
 mod history;
+#[cfg(test)]
+#[allow(dead_code)] // the integration tests use the rest
+#[path = "../tests/raft/memory_network.rs"]
+mod memory_network;
 mod net;
 mod node;
+mod published;
 mod quiesce;
 #[cfg(feature = "sim")]
 pub mod sim;
@@ -50,11 +55,10 @@ mod types;
 pub use config::{GroupSpec, Limits, NodeConfig, ResetCheck, Timing};
 pub use error::{ProposeError, ReadError, StartError, TransportError};
 pub use group::lease::LeaderLease;
-pub use group::members::{ChangeError, LEARNERS_MAX, MemberChange, Members, Progress, VOTERS_MAX};
+pub use group::members::{ChangeError, LEARNERS_MAX, Members, Progress, VOTERS_MAX};
 pub use group::read_index::ReadPoint;
 pub use group::{Group, GroupStatus, LeaderWatch, Leadership};
 pub use history::witness::is_reset;
-pub use net::memory_transport::MemoryNetwork;
 pub use net::rpc_transport::{AddressLookup, RpcTransport};
 pub use net::transport::Transport;
 pub use node::refound::RefoundError;

@@ -77,8 +77,6 @@ impl Default for ServerLimits {
 /// Limits of a client.
 #[derive(Clone, Debug)]
 pub struct ClientLimits {
-    /// Number of connections per address. Requests use them in turn. Default: 1.
-    pub connections_per_address: usize,
     /// Maximum number of requests in flight per connection. More wait within their time-out.
     /// Default: 1,024.
     pub in_flight_per_connection: usize,
@@ -99,7 +97,6 @@ pub struct ClientLimits {
 impl Default for ClientLimits {
     fn default() -> Self {
         Self {
-            connections_per_address: 1,
             in_flight_per_connection: 1024,
             connect_ms: 3_000,
             frame_ms: 60_000,

@@ -8,17 +8,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use eggs_proto::NodeId;
+use eggs_proto::meta::MemberStep;
 use openraft::async_runtime::WatchReceiver;
-use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardToLeader, RaftError};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::Precondition;
 use openraft::{ChangeMembers, EmptyNode, Instant as _};
 use tokio::sync::OwnedMutexGuard;
 use tokio::time::Instant;
 
-use crate::group::members::{
-    ChangeContext, ChangeError, ChangeStep, MemberChange, Members, Progress,
-};
+use crate::group::members::{ChangeContext, ChangeError, ChangeStep, Members, Progress};
 use crate::group::{Group, Replica};
+use crate::published::PublishedState as _;
 use crate::types::{LogId, TypeConfig};
 
 /// Members of a group that woke within this time may not have answered a heartbeat yet.
@@ -29,7 +29,7 @@ impl Group {
     /// at once, so callers may repeat it. A step that misses the `deadline` continues.
     pub async fn change_members(
         &self,
-        change: MemberChange,
+        change: MemberStep,
         deadline: std::time::Instant,
     ) -> Result<(), ChangeError> {
         let Ok(turn) = Arc::clone(&self.replica.changing).try_lock_owned() else {
@@ -80,20 +80,15 @@ impl Replica {
         Some((change_context, *metrics.membership_config.log_id()))
     }
 
-    fn not_leader(&self) -> ChangeError {
-        let metrics = self.raft.server_metrics();
-        let leader = metrics.borrow_watched().current_leader;
-        ChangeError::NotLeader {
-            leader: leader.and_then(NodeId::from_u64),
-        }
-    }
-
     async fn change(
         &self,
-        change: MemberChange,
+        change: MemberStep,
         _turn: OwnedMutexGuard<()>,
     ) -> Result<(), ChangeError> {
-        let (change_context, version) = self.change_context().ok_or_else(|| self.not_leader())?;
+        let Some((change_context, version)) = self.change_context() else {
+            let leader = self.raft.known_leader();
+            return Err(ChangeError::NotLeader { leader });
+        };
         let committed = self.raft.metrics().borrow_watched().local_committed;
         if version > committed {
             return Err(ChangeError::Busy);
@@ -135,7 +130,9 @@ impl Replica {
 fn refused(error: &ClientWriteError<TypeConfig>) -> ChangeError {
     match error {
         ClientWriteError::ForwardToLeader(forward)
-        | ClientWriteError::LogEntryDiscarded(forward) => not_leader(forward),
+        | ClientWriteError::LogEntryDiscarded(forward) => ChangeError::NotLeader {
+            leader: forward.leader_id.and_then(NodeId::from_u64),
+        },
         ClientWriteError::PreconditionFailed(_) => ChangeError::Busy,
         ClientWriteError::ChangeMembershipError(error) => match error {
             ChangeMembershipError::LearnerNotFound(missing) => {
@@ -145,11 +142,5 @@ fn refused(error: &ClientWriteError<TypeConfig>) -> ChangeError {
             // yet.
             _ => ChangeError::Busy,
         },
-    }
-}
-
-fn not_leader(forward: &ForwardToLeader<TypeConfig>) -> ChangeError {
-    ChangeError::NotLeader {
-        leader: forward.leader_id.and_then(NodeId::from_u64),
     }
 }

@@ -20,11 +20,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use eggs_proto::NodeId;
-use openraft::Instant as _;
-use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::published::PublishedState as _;
 use crate::storage::state::Raft;
 
 /// Until the end of this lease no other replica leads, even if this one fails.
@@ -64,24 +63,12 @@ impl PublishedMetrics {
     fn of(raft: &Raft, node: NodeId) -> Self {
         // Read the acknowledgement before the term. An acknowledgement of an earlier term of this
         // leader is valid, too.
-        let acknowledged = {
-            let metrics = raft.data_metrics();
-            let at = metrics.borrow_watched().last_quorum_acked;
-            at.map(|at| at.elapsed())
-        };
+        let acknowledged = raft.quorum_ack_age();
         Self {
-            leads_in: leads_in(raft, node),
+            leads_in: raft.term_led_by(node),
             acknowledged,
         }
     }
-}
-
-/// The published term in which this replica leads.
-fn leads_in(raft: &Raft, node: NodeId) -> Option<u64> {
-    let metrics = raft.server_metrics();
-    let metrics = metrics.borrow_watched();
-    let leads = metrics.current_leader == Some(node.get());
-    leads.then_some(metrics.vote.leader_id.term)
 }
 
 impl LeaseState {
@@ -106,9 +93,11 @@ impl LeaseState {
         &self,
         raft: &Raft,
         node: NodeId,
-        (lease, most): (Duration, Duration),
+        timing: crate::Timing,
+        most: Duration,
     ) -> Option<(u64, std::time::Instant)> {
         let (seen, now) = (PublishedMetrics::of(raft, node), Instant::now());
+        let lease = timing.read_lease();
         let left = lease.checked_sub(seen.acknowledged?)?;
         let (term, until) = (seen.leads_in?, now + left.min(most));
         {
@@ -123,7 +112,7 @@ impl LeaseState {
 
     /// Returns a time after this replica's election in its current term, or now if it follows.
     pub(crate) fn leads_since(&self, raft: &Raft, node: NodeId) -> Instant {
-        let Some(term) = leads_in(raft, node) else {
+        let Some(term) = raft.term_led_by(node) else {
             return Instant::now();
         };
         let mut known = self.leadership.lock();
@@ -131,16 +120,11 @@ impl LeaseState {
         known.insert(current.unwrap_or((term, Instant::now()))).1
     }
 
-    /// Returns the term to pass to [`LeaseState::confirm`] after the core has confirmed a read.
-    pub(crate) fn term_before(raft: &Raft, node: NodeId) -> Option<u64> {
-        leads_in(raft, node)
-    }
-
     /// Records that the core has confirmed a read. It counts only if this replica led in the same
     /// term before and after.
     pub(crate) fn confirm(&self, raft: &Raft, node: NodeId, before: Option<u64>) {
         if let Some(term) = before
-            && leads_in(raft, node) == before
+            && raft.term_led_by(node) == before
         {
             self.confirmed
                 .store(term.saturating_add(1), Ordering::SeqCst);

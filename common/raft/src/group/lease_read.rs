@@ -9,6 +9,7 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::linearizable_read::Linearizer;
 
 use crate::group::lease::LeaseState;
+use crate::published::PublishedState as _;
 use crate::storage::state::{GroupSlot, Raft};
 use crate::types::TypeConfig;
 use crate::{ReadError, Timing};
@@ -55,7 +56,7 @@ impl LeaseReader {
         asking: Duration,
         applying: Duration,
     ) -> Result<Option<u64>, ReadError> {
-        let before = LeaseState::term_before(&self.raft, self.node);
+        let before = self.raft.term_led_by(self.node);
         let Some(linearizer) = linearizer(&self.raft, self.timing, asking).await? else {
             return Ok(None);
         };

@@ -28,6 +28,7 @@ use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
 use crate::node::catch_up::CatchUps;
 use crate::node::space::PeerSpace;
+use crate::published::PublishedState as _;
 use crate::quiesce::{PeerMonitor, QuiesceState, ReplicaView, WakeResult};
 use crate::storage::kv::{Bug, planted};
 use crate::storage::log::GroupLog;
@@ -83,11 +84,7 @@ impl Replica {
     /// Transfers the leadership to `successor`, if this replica leads. If `successor` never takes
     /// it, the members of a quiesced group elect a leader.
     pub(crate) async fn hand_over(&self, successor: NodeId) {
-        let term = {
-            let metrics = self.raft.server_metrics();
-            metrics.borrow_watched().vote.leader_id.term
-        };
-        self.quiesce_state.note_hand_over(term);
+        self.quiesce_state.note_hand_over(self.raft.known_term());
         self.lease_reader
             .lease_state
             .hand_over(&self.raft, successor)
@@ -240,11 +237,11 @@ impl Group {
         self.replica.quiesce_state.touch(); // only heartbeats keep the lease long
         self.ready_to_read(deadline).await?;
         let (replica, lease_reader) = (&self.replica, &self.replica.lease_reader);
-        let lease = replica.timing.read_lease();
         let restored = replica.restoring.begun();
-        let granted = lease_reader
-            .lease_state
-            .grant(&replica.raft, replica.node, (lease, most));
+        let granted =
+            lease_reader
+                .lease_state
+                .grant(&replica.raft, replica.node, replica.timing, most);
         Ok(granted.map(|(term, until)| LeaderLease {
             epoch: (term, restored),
             until,
@@ -314,13 +311,12 @@ impl Group {
 
     /// True if this group is quiesced, as far as this replica knows.
     pub fn is_quiesced(&self) -> bool {
-        let metrics = self.replica.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        if metrics.current_leader == Some(self.replica.node.get()) {
+        let (leader, vote) = self.replica.raft.leader_and_vote();
+        if leader == Some(self.replica.node) {
             return self.replica.quiesce_state.is_quiesced();
         }
         let (quiesced_in, _) = self.replica.quiesce_state.following();
-        metrics.current_leader.is_some() && quiesced_in == Some(metrics.vote.leader_id.term)
+        leader.is_some() && quiesced_in == Some(vote.leader_id.term)
     }
 
     async fn ask_quorum(&self, deadline: Instant) -> Result<Option<u64>, ReadError> {
@@ -345,17 +341,13 @@ impl Group {
 
     /// The current leader, as far as this replica knows.
     pub fn leader(&self) -> Option<NodeId> {
-        let metrics = self.replica.raft.server_metrics();
-        let leader = metrics.borrow_watched().current_leader;
-        let leader = leader.filter(|_| !self.replica.log.is_forked());
-        leader.and_then(NodeId::from_u64)
+        let leader = self.replica.raft.known_leader();
+        leader.filter(|_| !self.replica.log.is_forked())
     }
 
     /// True if this replica believes that it leads. A deposed leader may not know it yet.
     pub fn is_leader(&self) -> bool {
-        let metrics = self.replica.raft.server_metrics();
-        let leader = metrics.borrow_watched().current_leader;
-        leader == Some(self.replica.node.get()) && !self.replica.log.is_forked()
+        self.leader() == Some(self.replica.node)
     }
 
     /// A value that changes whenever the state may have changed without a command of this leader:
@@ -371,7 +363,7 @@ impl Group {
     /// True if this replica has applied an entry of the current term, and so all older entries.
     pub fn has_applied_own_term(&self) -> bool {
         let raft = &self.replica.raft;
-        let term = raft.server_metrics().borrow_watched().vote.leader_id.term;
+        let term = raft.known_term();
         let applied = raft.data_metrics().borrow_watched().last_applied;
         applied.is_some_and(|applied| applied.leader_id.term == term)
     }

@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use eggs_machine::StoreRead;
 use eggs_proto::{GroupId, NodeId};
-use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::WaitError;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -26,6 +25,7 @@ use tokio::time::Instant;
 
 use crate::group::lease_read::LeaseReader;
 use crate::net::{PeerLinks, PeerRequest, PeerResponse};
+use crate::published::PublishedState as _;
 use crate::storage::kv::{Bug, planted};
 use crate::storage::state::GroupReader;
 use crate::{Group, ReadError};
@@ -116,13 +116,7 @@ impl ReadIndexes {
     async fn ask(&self) -> IndexResult {
         // A lost request delays the reads after it, so the timeout is short.
         let timeout = Duration::from_millis(self.local.timing.election_ms_min);
-        let known = self
-            .local
-            .raft
-            .server_metrics()
-            .borrow_watched()
-            .current_leader;
-        let Some(leader) = known.and_then(NodeId::from_u64) else {
+        let Some(leader) = self.local.raft.known_leader() else {
             return Err(ReadError::NotLeader { leader: None });
         };
         if leader == self.local.node {
@@ -136,29 +130,7 @@ impl ReadIndexes {
                 leader: leader.and_then(NodeId::from_u64),
             }),
             Ok(PeerResponse::Late) => Err(ReadError::Deadline),
-            Ok(
-                PeerResponse::Append(_)
-                | PeerResponse::Vote(_)
-                | PeerResponse::Transfer(_)
-                | PeerResponse::CheckpointNext
-                | PeerResponse::CheckpointRestart
-                | PeerResponse::CheckpointDone(_)
-                | PeerResponse::VotesPaused
-                | PeerResponse::NoSuchGroup
-                | PeerResponse::Stopped
-                | PeerResponse::Malformed
-                | PeerResponse::Quiesced
-                | PeerResponse::StaysAwake
-                | PeerResponse::HasLeader
-                | PeerResponse::Probe(_)
-                | PeerResponse::Reclaimed
-                | PeerResponse::Installing
-                | PeerResponse::Prove(_)
-                | PeerResponse::Proven
-                | PeerResponse::Forked
-                | PeerResponse::Digest(_),
-            )
-            | Err(_) => Err(ReadError::NotLeader {
+            Ok(_) | Err(_) => Err(ReadError::NotLeader {
                 leader: Some(leader),
             }),
         }

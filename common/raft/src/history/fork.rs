@@ -100,7 +100,8 @@ fn compare(id: LogId, own: Option<EntryProof>, leader: EntryProof) -> EntryMatch
 /// Compares the follower's proof with that of the leader of `term`, for the same claim.
 pub(crate) fn judge(
     own: &HistoryProof,
-    (term, leader): (u64, &HistoryProof),
+    term: u64,
+    leader: &HistoryProof,
     resets: VoterResets,
 ) -> ForkVerdict {
     let committed = own.claim.committed.zip(leader.committed);
@@ -148,7 +149,7 @@ mod tests {
         };
         let (own, leader) = (proof(held(3, 1), held(4, 2)), proof(committed, last));
         [VoterResets::None, VoterResets::Pending, VoterResets::Found]
-            .map(|resets| judge(&own, (term, &leader), resets))
+            .map(|resets| judge(&own, term, &leader, resets))
     }
 
     #[test]

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 
 use eggs_proto::NodeId;
-use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -15,6 +14,7 @@ use super::fork::{ForkVerdict, HistoryClaim, HistoryProof, VoterResets, judge};
 use super::witness::ResetWitness;
 use crate::group::members::Members;
 use crate::net::PeerResponse;
+use crate::published::PublishedState as _;
 use crate::quiesce::{ElectionPolicy, PeerMonitor, PeerStatus, ReplicaView};
 use crate::storage::log::GroupLog;
 use crate::storage::state::Raft;
@@ -102,7 +102,7 @@ impl ForkGuard {
             return PeerResponse::Stopped;
         };
         let resets = self.voter_resets(replica.raft);
-        match judge(&own, (vote.leader_id.term, proof), resets) {
+        match judge(&own, vote.leader_id.term, proof, resets) {
             ForkVerdict::Follow => {
                 *self.verified.lock() = Some(vote);
                 *self.waiting_since.lock() = None;
@@ -164,19 +164,12 @@ impl ForkGuard {
 
     /// True if this replica leads with a majority, or follows a live leader that it has verified.
     fn has_working_leader(&self, replica: ReplicaView<'_>) -> bool {
-        let (leader, vote) = {
-            let metrics = replica.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.current_leader, metrics.vote)
-        };
-        if leader != Some(self.monitor.node.get()) {
+        let (leader, vote) = replica.raft.leader_and_vote();
+        if leader != Some(self.monitor.node) {
             let is_verified = *self.verified.lock() == Some(vote);
             return is_verified && self.monitor.election_policy(replica) == ElectionPolicy::Stay;
         }
         let lately = self.monitor.timing.group_silence();
-        let metrics = replica.raft.data_metrics();
-        let acked = metrics.borrow_watched().last_quorum_acked;
-        acked.is_some_and(|at| at.elapsed() < lately)
-            || replica.quiesce_state.was_quiesced_within(lately)
+        replica.raft.is_acked_within(lately) || replica.quiesce_state.was_quiesced_within(lately)
     }
 }

@@ -82,7 +82,9 @@ impl Transport for StampedTransport {
 
 /// Answers a stamped frame to the process `node`, unless its store was reset.
 pub(crate) async fn answer(
-    (node, witness, server): (NodeId, &ResetWitness, &PeerServer),
+    node: NodeId,
+    witness: &ResetWitness,
+    server: &PeerServer,
     frame: &Bytes,
     payload: &[u8],
 ) -> Bytes {

@@ -86,49 +86,26 @@ impl PeerLinks {
 type AppendResults<'s> =
     BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
-/// The network of one group.
+/// The network of one group. Each of its clients has a clone.
+#[derive(Clone)]
 pub(crate) struct GroupNetwork {
     pub(crate) group: GroupId,
     pub(crate) shared: Arc<PeerLinks>,
     pub(crate) notices: Arc<CommitNotices>,
-    reclaimed: ReclaimState,
-    log: GroupLog,
+    pub(crate) reclaimed: ReclaimState,
+    pub(crate) log: GroupLog,
     pub(crate) catch_ups: Arc<CatchUps>,
     /// The commit index that each peer has received, shared by all clients to it.
-    announced: BTreeMap<u64, Arc<AnnouncedCommit>>,
-}
-
-impl GroupNetwork {
-    pub(crate) fn new(
-        (group, log): (GroupId, GroupLog),
-        shared: Arc<PeerLinks>,
-        notices: Arc<CommitNotices>,
-        reclaimed: ReclaimState,
-    ) -> Self {
-        Self {
-            group,
-            shared,
-            notices,
-            reclaimed,
-            log,
-            catch_ups: Arc::default(),
-            announced: BTreeMap::new(),
-        }
-    }
+    pub(crate) announced: BTreeMap<u64, Arc<AnnouncedCommit>>,
 }
 
 /// One group's client to one peer.
 pub(crate) struct PeerClient {
-    group: GroupId,
+    net: GroupNetwork,
     target: u64,
-    shared: Arc<PeerLinks>,
     /// `None` if the target is not a valid process id.
     peer: Option<(NodeId, PeerLink)>,
-    notices: Arc<CommitNotices>,
-    reclaimed: ReclaimState,
     announced: Arc<AnnouncedCommit>,
-    log: GroupLog,
-    catch_ups: Arc<CatchUps>,
     /// The turn for the next attempt to send a checkpoint.
     turn: Option<OwnedSemaphorePermit>,
 }
@@ -139,15 +116,10 @@ impl RaftNetworkFactory<TypeConfig> for GroupNetwork {
     async fn new_client(&mut self, target: u64, _node: &openraft::EmptyNode) -> PeerClient {
         let peer = NodeId::from_u64(target).map(|peer| (peer, self.shared.link(peer)));
         PeerClient {
-            group: self.group,
+            net: self.clone(),
             target,
-            shared: Arc::clone(&self.shared),
             peer,
-            notices: Arc::clone(&self.notices),
-            reclaimed: self.reclaimed.clone(),
             announced: Arc::clone(self.announced.entry(target).or_default()),
-            log: self.log.clone(),
-            catch_ups: Arc::clone(&self.catch_ups),
             turn: None,
         }
     }
@@ -162,7 +134,7 @@ impl PeerClient {
         let Some((_, link)) = &self.peer else {
             return Err(self.unreachable("unknown process"));
         };
-        let asked = link.ask(self.group, request.encode(), timeout).await;
+        let asked = link.ask(self.net.group, request.encode(), timeout).await;
         asked.map_err(|error| self.unreachable(error))
     }
 
@@ -173,35 +145,11 @@ impl PeerClient {
     }
 
     fn as_unreachable(&self, cause: impl std::fmt::Display) -> Unreachable<TypeConfig> {
-        Unreachable::from_string(format!("{} at {}: {cause}", self.group, self.target))
+        Unreachable::from_string(format!("{} at {}: {cause}", self.net.group, self.target))
     }
 
     fn unexpected(&self, answer: &PeerResponse) -> RPCError<TypeConfig> {
-        self.unreachable(match answer {
-            PeerResponse::VotesPaused => "has just restarted and does not vote yet",
-            PeerResponse::NoSuchGroup => "has no such group",
-            PeerResponse::Stopped => "has stopped",
-            PeerResponse::Malformed => "cannot decode the request",
-            PeerResponse::Late => "was too slow",
-            PeerResponse::HasLeader => "follows a live leader",
-            PeerResponse::Reclaimed => "has no state and needs a checkpoint",
-            PeerResponse::Digest(_) => "sent an unexpected digest",
-            PeerResponse::Installing => "is installing a checkpoint",
-            PeerResponse::Prove(_) => "has not seen the history of this leader yet",
-            PeerResponse::Forked => "has entries that this leader lacks",
-            PeerResponse::Append(_)
-            | PeerResponse::Vote(_)
-            | PeerResponse::Transfer(_)
-            | PeerResponse::Quiesced
-            | PeerResponse::Proven
-            | PeerResponse::StaysAwake
-            | PeerResponse::Probe(_)
-            | PeerResponse::CheckpointNext
-            | PeerResponse::CheckpointRestart
-            | PeerResponse::CheckpointDone(_)
-            | PeerResponse::ReadIndex(_)
-            | PeerResponse::NotLeading { .. } => "sent an unexpected response",
-        })
+        self.unreachable(format_args!("the peer answered {answer:?}"))
     }
 
     async fn ask_vote(
@@ -235,14 +183,14 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         let committed = committed_end(&rpc);
         let vote = rpc.vote;
         let request = PeerRequest::Append(rpc).encode();
-        let mut asked = link.lead(self.group, request.clone(), timeout).await;
+        let mut asked = link.lead(self.net.group, request.clone(), timeout).await;
         if let Ok(PeerResponse::Prove(claim)) = asked
-            && let Some(proof) = self.log.prove_as_leader(vote, claim)
+            && let Some(proof) = self.net.log.prove_as_leader(vote, claim)
         {
             let proof = PeerRequest::Proof { vote, proof };
-            asked = link.ask(self.group, proof.encode(), timeout).await;
+            asked = link.ask(self.net.group, proof.encode(), timeout).await;
             if matches!(asked, Ok(PeerResponse::Proven)) {
-                asked = link.lead(self.group, request, timeout).await;
+                asked = link.lead(self.net.group, request, timeout).await;
             }
         }
         match asked.map_err(|error| self.unreachable(error))? {
@@ -254,7 +202,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             }
             other => {
                 if matches!(other, PeerResponse::Reclaimed) {
-                    self.reclaimed.note_follower();
+                    self.net.reclaimed.note_follower();
                 }
                 Err(self.unexpected(&other))
             }
@@ -269,9 +217,9 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin + Send + 'static,
     {
-        let heartbeat = Duration::from_millis(self.shared.timing.heartbeat_ms);
+        let heartbeat = Duration::from_millis(self.net.shared.timing.heartbeat_ms);
         let delay = CommitDelay {
-            notices: Arc::clone(&self.notices),
+            notices: Arc::clone(&self.net.notices),
             announced: Arc::clone(&self.announced),
             timeout: heartbeat * 3,
         };
@@ -305,10 +253,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             return Err(self.as_unreachable("unknown process").into());
         };
         let to = CheckpointTarget {
-            group: self.group,
+            group: self.net.group,
             peer: *peer,
-            transport: Arc::clone(&self.shared.transport),
-            log: self.log.clone(),
+            transport: Arc::clone(&self.net.shared.transport),
+            log: self.net.log.clone(),
         };
         let Checkpoint::Live(state) = snapshot.snapshot else {
             return Err(self
@@ -326,7 +274,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
                 return Err(self.as_unreachable("takes no checkpoint now").into());
             }
         }
-        let turns = self.shared.checkpoint_turns(to.peer);
+        let turns = self.net.shared.checkpoint_turns(to.peer);
         let turn = self.turn.take();
         let Some(_turn) = turn.or_else(|| Arc::clone(&turns).try_acquire_owned().ok()) else {
             // The log is not kept for a group that waits. So openraft has to ask again, with a
@@ -343,14 +291,14 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
             }));
         };
         let next = snapshot.meta.last_log_id.map_or(0, |id| id.index() + 1);
-        let transfer = self.catch_ups.begin(to.peer, next);
+        let transfer = self.net.catch_ups.begin(to.peer, next);
         let sent = tokio::select! {
             sent = checkpoint::send(&to, state, vote) => sent,
             closed = cancel => return Err(closed.into()),
         };
         let response = sent.map_err(|error| self.as_unreachable(error))?;
         transfer.complete();
-        tracing::info!(group = %self.group, peer = %to.peer, "a replica has installed the state");
+        tracing::info!(group = %self.net.group, peer = %to.peer, "a replica has installed the state");
         Ok(response)
     }
 

@@ -44,7 +44,7 @@ impl CommitNotices {
 
 /// One more than the commit index that one follower has received, also by heartbeats.
 #[derive(Debug, Default)]
-pub(super) struct AnnouncedCommit(AtomicU64);
+pub(crate) struct AnnouncedCommit(AtomicU64);
 
 impl AnnouncedCommit {
     /// The follower has accepted a message with this commit index.

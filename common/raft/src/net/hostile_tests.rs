@@ -60,7 +60,9 @@ const READERS: [(&str, Reader); 8] = [
             assert!(key.len() + value.len() < bytes.len())
         })
     }),
-    ("answer", |bytes| PeerResponse::decode(bytes).is_some()),
+    ("answer", |bytes| {
+        eggs_proto::decode::<PeerResponse>(bytes).is_ok()
+    }),
 ];
 
 fn same(again: Option<Bytes>, first: &Bytes) -> bool {

@@ -173,10 +173,7 @@ async fn exchange(peer: NodeId, transport: Arc<dyn Transport>, calls: Vec<PeerCa
     let timeout = deadline.map_or(Duration::ZERO, |at| at.saturating_duration_since(now));
     let body = wire::encode_requests(peer, calls.iter().map(|call| (call.group, &call.request)));
     let sent = transport.send(peer, body, Bytes::new(), timeout).await;
-    let answers = match sent {
-        Ok((body, _)) => read(peer, &body, calls.len()),
-        Err(error) => Err(error),
-    };
+    let answers = sent.and_then(|(body, _)| read(peer, &body, calls.len()));
     match answers {
         Ok(answers) => {
             for (call, answer) in calls.into_iter().zip(answers) {

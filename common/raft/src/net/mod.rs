@@ -11,7 +11,6 @@ mod commit_index;
 #[cfg(test)]
 mod hostile_tests;
 mod link;
-pub(crate) mod memory_transport;
 mod reachability;
 pub(crate) mod rpc_transport;
 mod server;
@@ -23,7 +22,7 @@ pub(crate) mod wire;
 pub(crate) use checkpoint::RECEIVER_SILENCE;
 pub(crate) use client::{GroupNetwork, PeerLinks};
 pub(crate) use commit_index::CommitNotices;
-pub(crate) use server::{PeerServer, VotePause};
+pub(crate) use server::PeerServer;
 pub(crate) use wire::{
     PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse, QuiesceRequest,
     is_misdirected,

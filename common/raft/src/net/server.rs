@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eggs_proto::{GroupId, NodeId};
-use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::AppendEntriesResponse;
 use tokio::time::Instant;
@@ -17,15 +16,12 @@ use super::wire::{self, PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, Pr
 use crate::ReadError;
 use crate::fatal::FaultReporter;
 use crate::group::Replica;
-use crate::group::lease_read::LeaseReader;
 use crate::history::fork_guard::ForkGuard;
 use crate::node::backup::DigestStore;
 use crate::node::scrub::check_own_digest;
 use crate::node::space::PeerSpace;
-use crate::quiesce::{
-    ElectionPolicy, PeerMonitor, QuiesceState, ReplicaView, WakeResult, answer_quiesce,
-};
-use crate::storage::state::ReclaimState;
+use crate::published::PublishedState as _;
+use crate::quiesce::{ElectionPolicy, PeerMonitor, WakeResult, answer_quiesce};
 
 /// Time limit for one request, so that a slow one does not delay the other responses of its frame.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
@@ -33,34 +29,13 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
 /// frame wait for it.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How long a replica grants no votes after its start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum VotePause {
-    /// It has granted no lease before this start.
-    None,
-    /// It may have granted a lease before this start.
-    Until(Instant),
-}
-
-impl VotePause {
-    fn holds(self) -> bool {
-        match self {
-            Self::None => false,
-            Self::Until(end) => Instant::now() < end,
-        }
-    }
-}
-
 struct ServedReplica {
-    group: GroupId,
-    quiesce_state: Arc<QuiesceState>,
+    replica: Arc<Replica>,
     notices: Arc<CommitNotices>,
-    monitor: Arc<PeerMonitor>,
-    vote_pause: VotePause,
+    /// End of the vote pause, if the replica may have granted a lease before its start.
+    votes_from: Option<Instant>,
     receiver: CheckpointReceiver,
     fork_guard: ForkGuard,
-    lease_reader: Arc<LeaseReader>,
-    reclaimed: ReclaimState,
     digests: Arc<DigestStore>,
     fatal: FaultReporter,
 }
@@ -92,25 +67,20 @@ impl PeerServer {
 
     pub(crate) fn add(
         &mut self,
-        replica: &Replica,
+        replica: &Arc<Replica>,
         notices: Arc<CommitNotices>,
-        vote_pause: VotePause,
+        votes_from: Option<Instant>,
     ) {
-        let group = replica.group;
         let served = ServedReplica {
-            group,
-            quiesce_state: Arc::clone(&replica.quiesce_state),
+            replica: Arc::clone(replica),
             notices,
-            monitor: Arc::clone(&self.monitor),
-            vote_pause,
-            receiver: CheckpointReceiver::new(group, &replica.state),
+            votes_from,
+            receiver: CheckpointReceiver::new(replica.group, &replica.state),
             fork_guard: ForkGuard::new(replica.log.clone(), Arc::clone(&self.monitor)),
-            lease_reader: Arc::clone(&replica.lease_reader),
-            reclaimed: replica.reclaimed.clone(),
             digests: Arc::clone(&self.digests),
             fatal: self.fatal.clone(),
         };
-        self.replicas.insert(group, served);
+        self.replicas.insert(replica.group, served);
     }
 
     /// Answers all requests of a frame.
@@ -132,25 +102,25 @@ impl PeerServer {
                 Some(_) | None => PeerResponse::Malformed,
             };
         }
-        let Some(replica) = self.replicas.get(&group) else {
+        let Some(served) = self.replicas.get(&group) else {
             return PeerResponse::NoSuchGroup;
         };
         let Some(request) = PeerRequest::decode(request) else {
             return PeerResponse::Malformed;
         };
-        if replica.fork_guard.is_forked() {
+        if served.fork_guard.is_forked() {
             return PeerResponse::Forked;
         }
         if let PeerRequest::Checkpoint(part) = request {
-            let raft = &replica.lease_reader.raft;
+            let raft = &served.replica.raft;
             if let Some(end) = &part.finish
-                && let Some(challenge) = replica.fork_guard.challenge(raft, end.vote).await
+                && let Some(challenge) = served.fork_guard.challenge(raft, end.vote).await
             {
                 return challenge;
             }
-            return replica.receiver.take(raft, part, payload).await;
+            return served.receiver.take(raft, part, payload).await;
         }
-        tokio::time::timeout(ANSWER_TIMEOUT, replica.answer(request))
+        tokio::time::timeout(ANSWER_TIMEOUT, served.answer(request))
             .await
             .unwrap_or(PeerResponse::Late)
     }
@@ -173,79 +143,68 @@ impl PeerServer {
 
 impl ServedReplica {
     async fn answer(&self, request: PeerRequest) -> PeerResponse {
+        let replica = &self.replica;
         match request {
             // Consensus would answer after the installation, and delay the whole frame.
             PeerRequest::Append(_) if self.receiver.is_installing() => PeerResponse::Installing,
             PeerRequest::Append(request) => {
-                let Some(_guard) = self.reclaimed.begin_append() else {
+                let Some(_guard) = replica.reclaimed.begin_append() else {
                     return PeerResponse::Reclaimed;
                 };
-                let raft = &self.lease_reader.raft;
+                let raft = &replica.raft;
                 if let Some(challenge) = self.fork_guard.challenge(raft, request.vote).await {
                     return challenge;
                 }
                 let term = request.vote.leader_id.term;
                 if !request.entries.is_empty() {
-                    self.quiesce_state.wake_follower();
+                    replica.quiesce_state.wake_follower();
                 }
-                let done = self.lease_reader.raft.append_entries(request).await;
+                let done = replica.raft.append_entries(request).await;
                 if let Ok(response) = &done
                     && !matches!(response, AppendEntriesResponse::HigherVote(_))
                 {
-                    self.quiesce_state.heard(term);
+                    replica.quiesce_state.heard(term);
                 }
                 done.map_or(PeerResponse::Stopped, PeerResponse::Append)
             }
-            PeerRequest::Quiesce(request) => answer_quiesce(
-                &self.monitor,
-                &self.lease_reader.raft,
-                &self.quiesce_state,
-                &request,
-            ),
+            PeerRequest::Quiesce(request) => answer_quiesce(replica, &request),
             PeerRequest::Vote(_) | PeerRequest::PreVote(_) | PeerRequest::Transfer(_)
-                if self.vote_pause.holds() =>
+                if self.votes_from.is_some_and(|end| Instant::now() < end) =>
             {
                 PeerResponse::VotesPaused
             }
             PeerRequest::Vote(request) => {
-                let done = self.lease_reader.raft.vote(request).await;
+                let done = replica.raft.vote(request).await;
                 done.map_or(PeerResponse::Stopped, PeerResponse::Vote)
             }
             PeerRequest::PreVote(_) if self.has_live_leader().await => PeerResponse::HasLeader,
             PeerRequest::PreVote(request) => {
-                let done = self.lease_reader.raft.pre_vote(request).await;
+                let done = replica.raft.pre_vote(request).await;
                 done.map_or(PeerResponse::Stopped, PeerResponse::Vote)
             }
-            PeerRequest::Transfer(_) if self.reclaimed.is_set() => PeerResponse::Reclaimed,
+            PeerRequest::Transfer(_) if replica.reclaimed.is_set() => PeerResponse::Reclaimed,
             PeerRequest::Transfer(request) => {
-                let done = self.lease_reader.raft.handle_transfer_leader(request).await;
+                let done = replica.raft.handle_transfer_leader(request).await;
                 done.map_or(PeerResponse::Stopped, PeerResponse::Transfer)
             }
             PeerRequest::Checkpoint(_) => PeerResponse::Malformed, // see `answer_one`
             PeerRequest::Probe(_) => PeerResponse::Malformed,      // belongs to no replica
             PeerRequest::Proof { vote, proof } => {
-                self.fork_guard.verify(self.view(), vote, &proof).await
+                self.fork_guard.verify(replica.view(), vote, &proof).await
             }
             PeerRequest::ReadIndex => self.read_index().await,
-            PeerRequest::Digest { id } => PeerResponse::Digest(self.digests.of(self.group, id)),
+            PeerRequest::Digest { id } => PeerResponse::Digest(self.digests.of(replica.group, id)),
             PeerRequest::Differs { id, right } => {
-                check_own_digest(&self.digests, &self.fatal, self.group, id, &right);
+                check_own_digest(&self.digests, &self.fatal, replica.group, id, &right);
                 PeerResponse::Digest(None)
             }
         }
     }
 
-    fn view(&self) -> ReplicaView<'_> {
-        ReplicaView {
-            group: self.group.0,
-            raft: &self.lease_reader.raft,
-            quiesce_state: &self.quiesce_state,
-        }
-    }
-
     async fn read_index(&self) -> PeerResponse {
-        self.quiesce_state.touch(); // without a lease, a quorum confirms below
-        match self.lease_reader.index(READ_INDEX_TIMEOUT).await {
+        let replica = &self.replica;
+        replica.quiesce_state.touch(); // without a lease, a quorum confirms below
+        match replica.lease_reader.index(READ_INDEX_TIMEOUT).await {
             Ok(index) => {
                 self.notices.want(index);
                 PeerResponse::ReadIndex(index)
@@ -261,60 +220,47 @@ impl ServedReplica {
     /// True if a follower may stay quiesced under this replica: it leads in this term, and its
     /// group is either quiesced or makes progress.
     fn may_quiesce_under(&self, term: u64) -> bool {
-        let (leader, leads_in) = {
-            let metrics = self.lease_reader.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.current_leader, metrics.vote.leader_id.term)
-        };
-        let works = self
-            .lease_reader
+        let replica = &self.replica;
+        let works = replica
             .raft
             .metrics()
             .borrow_watched()
             .running_state
             .is_ok();
-        if leader != Some(self.monitor.node.get()) || leads_in != term || !works {
+        if replica.raft.term_led_by(replica.node) != Some(term) || !works {
             return false;
         }
         // The successor may be dead, so the followers need their election timers.
-        if self.quiesce_state.handed_over(term) {
+        if replica.quiesce_state.handed_over(term) {
             return false;
         }
-        let vote_pause = self.monitor.timing.group_silence();
-        if self.quiesce_state.is_quiesced() || self.quiesce_state.idle() < vote_pause {
-            return true;
-        }
-        let metrics = self.lease_reader.raft.data_metrics();
-        let acked = metrics.borrow_watched().last_quorum_acked;
-        acked.is_some_and(|at| at.elapsed() < vote_pause)
+        let silence = replica.monitor.timing.group_silence();
+        replica.quiesce_state.is_quiesced()
+            || replica.quiesce_state.idle() < silence
+            || replica.raft.is_acked_within(silence)
     }
 
     /// True if this replica rejects a pre-vote because its leader is alive. The leader of a
     /// quiesced group sends a heartbeat instead.
     async fn has_live_leader(&self) -> bool {
-        let (leads, term) = {
-            let metrics = self.lease_reader.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            let leads = metrics.current_leader == Some(self.monitor.node.get());
-            (leads, metrics.vote.leader_id.term)
-        };
-        if leads && self.quiesce_state.handed_over(term) {
-            return false;
-        }
-        if leads {
-            if self.quiesce_state.touch() == WakeResult::Woken {
+        let replica = &self.replica;
+        if let Some(term) = replica.raft.term_led_by(replica.node) {
+            if replica.quiesce_state.handed_over(term) {
+                return false;
+            }
+            if replica.quiesce_state.touch() == WakeResult::Woken {
                 // An error means that the group has stopped.
-                let _ = self.lease_reader.raft.trigger().heartbeat().await;
+                let _ = replica.raft.trigger().heartbeat().await;
             }
             // Until it has had time to renew its lease. A leader without a quorum must not block
             // elections any longer.
-            let lately = self.monitor.timing.peer_silence();
-            return self.quiesce_state.was_quiesced_within(lately);
+            let lately = replica.monitor.timing.peer_silence();
+            return replica.quiesce_state.was_quiesced_within(lately);
         }
-        let follows = self.monitor.election_policy(self.view()) == ElectionPolicy::Stay;
+        let follows = replica.monitor.election_policy(replica.view()) == ElectionPolicy::Stay;
         if follows {
             // The candidate may know that the leader is dead.
-            self.monitor.doubt.notify_one();
+            replica.monitor.doubt.notify_one();
         }
         follows
     }

@@ -10,8 +10,9 @@ use eggs_proto::{GroupId, NodeId, ProcessRole};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
 
 use super::wire::{self, PeerRequest, PeerResponse};
+use crate::memory_network::MemoryNetwork;
 use crate::types::{LogId, Vote};
-use crate::{GroupSpec, MemoryNetwork, Node, NodeConfig, Timing};
+use crate::{GroupSpec, Node, NodeConfig, Timing};
 
 const GROUP: GroupId = GroupId(1);
 

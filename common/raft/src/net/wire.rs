@@ -81,7 +81,7 @@ pub(crate) struct ProbeRequest {
 }
 
 /// The process is alive.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ProbeResponse {
     /// The space that is left on the disk of the peer.
     pub(crate) space: SpaceLevel,
@@ -110,7 +110,7 @@ pub(crate) struct CheckpointEnd {
 }
 
 /// The response of a replica.
-#[derive(Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PeerResponse {
     Append(AppendEntriesResponse<TypeConfig>),
     Vote(VoteResponse<TypeConfig>),
@@ -141,8 +141,7 @@ pub(crate) enum PeerResponse {
     /// The replica follows a live leader and grants no pre-vote.
     HasLeader,
     Probe(ProbeResponse),
-    /// The replica's state was deleted, so it needs a checkpoint. Older peers do not know this
-    /// response and ask again.
+    /// The replica's state was deleted, so it needs a checkpoint.
     Reclaimed,
     /// `None` if the replica has no digest, or none yet.
     Digest(Option<StateDigest>),
@@ -175,25 +174,11 @@ const STATUS_MISDIRECTED: u8 = 2;
 
 impl PeerRequest {
     pub(crate) fn encode(&self) -> Bytes {
-        Bytes::from(postcard::to_stdvec(self).expect("questions always encode"))
+        eggs_proto::encode(self).into()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        whole(bytes)
-    }
-}
-
-impl PeerResponse {
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        whole(bytes)
-    }
-}
-
-/// Decodes a value that takes up all bytes.
-fn whole<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
-    match postcard::take_from_bytes(bytes) {
-        Ok((value, [])) => Some(value),
-        Ok((_, [_, ..])) | Err(_) => None,
+        eggs_proto::decode(bytes).ok()
     }
 }
 
@@ -243,8 +228,7 @@ pub(crate) fn encode_answers(answers: &[PeerResponse]) -> Bytes {
     body.put_u8(WIRE_VERSION);
     body.put_u8(STATUS_ANSWERS);
     for answer in answers {
-        let bytes = postcard::to_stdvec(answer).expect("answers always encode");
-        put_part(&mut body, &bytes);
+        put_part(&mut body, &eggs_proto::encode(answer));
     }
     body.freeze()
 }
@@ -282,7 +266,7 @@ pub(crate) fn decode_answers(mut body: &[u8]) -> Result<Vec<PeerResponse>, BadFr
         if answers.len() == FRAME_REQUESTS_MAX {
             return Err(BadFrame::Malformed);
         }
-        answers.push(PeerResponse::decode(part).ok_or(BadFrame::Malformed)?);
+        answers.push(eggs_proto::decode(part).map_err(|_| BadFrame::Malformed)?);
     }
     Ok(answers)
 }

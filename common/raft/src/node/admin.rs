@@ -4,11 +4,11 @@
 use std::time::{Duration, Instant};
 
 use eggs_proto::meta::{
-    GroupMembers, MemberStep, MetaReply, MetaRequest, ReplicaInfo, ReplicaProgress, Standing, Wait,
+    GroupMembers, MetaReply, MetaRequest, ReplicaInfo, ReplicaProgress, Standing, Wait,
 };
 use eggs_proto::{CallError, CallResult, GroupId, NodeId};
 
-use crate::group::members::{ChangeError, MemberChange};
+use crate::group::members::ChangeError;
 use crate::{Group, Node};
 
 impl Node {
@@ -30,12 +30,6 @@ impl Node {
             MetaRequest::Transfer { group, to } => self.transfer(group, to).await,
             MetaRequest::Change { group, change } => {
                 let group = self.group(group).ok_or(CallError::NotHosted)?;
-                let change = match change {
-                    MemberStep::AddLearner(node) => MemberChange::AddLearner(node),
-                    MemberStep::Promote { add, remove } => MemberChange::Promote { add, remove },
-                    MemberStep::Remove(node) => MemberChange::Remove(node),
-                    MemberStep::Settle => MemberChange::Settle,
-                };
                 answer(group.change_members(change, deadline).await)
             }
             MetaRequest::Standing => {
@@ -52,7 +46,7 @@ impl Node {
                 after,
                 known,
             } => {
-                let piece = self.shared.pins.piece(pin, group, (after, known));
+                let piece = self.shared.pins.piece(pin, group, after, known);
                 piece.await.map(MetaReply::Piece)
             }
             MetaRequest::Unpin { pin } => {
@@ -63,8 +57,8 @@ impl Node {
                 group,
                 restore,
                 step,
-            } => self.restore((group, restore), step, deadline).await,
-            MetaRequest::Digest { group, id } => self.compute_digests((group, id), deadline).await,
+            } => self.restore(group, restore, step, deadline).await,
+            MetaRequest::Digest { group, id } => self.compute_digests(group, id, deadline).await,
             MetaRequest::DigestOf { group, id } => {
                 Ok(MetaReply::Digest(self.shared.digests.of(group, id)))
             }

@@ -11,7 +11,7 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
-use eggs_durable::sync_directory;
+use eggs_durable::{ignore_missing, sync_directory};
 use rustix::fs::statvfs;
 
 use crate::StartError;
@@ -56,10 +56,7 @@ pub fn is_gone(dir: &Path) -> bool {
 
 /// Renames the store to `raft.lost` and removes an older `raft.lost`.
 pub fn put_away(dir: &Path) -> io::Result<()> {
-    match fs::remove_file(dir.join(BEGUN)) {
-        Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
-        Ok(()) | Err(_) => {}
-    }
+    ignore_missing(fs::remove_file(dir.join(BEGUN)))?;
     let (store, away) = (dir.join(STORE), dir.join(AWAY));
     let mut entries = match fs::read_dir(&store) {
         Ok(entries) => entries,
@@ -70,7 +67,7 @@ pub fn put_away(dir: &Path) -> io::Result<()> {
     if entries.next().is_none() {
         return Ok(()); // may be a mount point, which cannot be renamed
     }
-    remove_all(&away)?;
+    remove(dir)?;
     fs::rename(&store, &away)?;
     sync_directory(dir)?;
     if !may_stay(&away, dir) {
@@ -82,14 +79,7 @@ pub fn put_away(dir: &Path) -> io::Result<()> {
 
 /// Removes `raft.lost`, if it exists.
 pub fn remove(dir: &Path) -> io::Result<()> {
-    remove_all(&dir.join(AWAY))
-}
-
-fn remove_all(away: &Path) -> io::Result<()> {
-    match fs::remove_dir_all(away) {
-        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
-        Ok(()) | Err(_) => Ok(()),
-    }
+    ignore_missing(fs::remove_dir_all(dir.join(AWAY)))
 }
 
 /// True if the free space is at least twice the size of the old store, because stores need extra

@@ -9,13 +9,13 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use eggs_proto::NodeId;
+use eggs_proto::meta::MemberStep;
 use eggs_proto::registry::SpaceLevel;
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::Instant;
 
 use crate::Limits;
 use crate::group::Group;
-use crate::group::members::MemberChange;
 use crate::node::NodeInner;
 use crate::node::catch_up::{self, LogBudget};
 use crate::node::reclaim;
@@ -194,7 +194,7 @@ fn finish_voter_change(group: &Group) {
         tokio::spawn(async move {
             let deadline = std::time::Instant::now() + UP_TO_DATE_FOR;
             // Fails if another change is in progress; the next round tries again.
-            let _ = group.change_members(MemberChange::Settle, deadline).await;
+            let _ = group.change_members(MemberStep::Settle, deadline).await;
         });
     }
 }

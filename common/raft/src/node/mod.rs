@@ -115,8 +115,9 @@ impl Node {
     /// answer, too.
     pub async fn handle_peer(&self, body: Bytes, payload: Bytes) -> (Bytes, Bytes) {
         let shared = &*self.shared;
-        let receiver = (shared.node, &*shared.log.witness, &shared.peer_server);
-        (stamp::answer(receiver, &body, &payload).await, Bytes::new())
+        let (witness, server) = (&shared.log.witness, &shared.peer_server);
+        let answer = stamp::answer(shared.node, witness, server, &body, &payload);
+        (answer.await, Bytes::new())
     }
 
     /// The condition of the replicas, for the registry.
@@ -161,7 +162,7 @@ impl Node {
     pub fn alter(&self, group: GroupId, table: Table, key: &[u8], value: Option<&[u8]>) {
         self.shared
             .state
-            .alter(group, (table, key), value)
+            .alter(group, table, key, value)
             .expect("tests name tables that exist");
     }
 

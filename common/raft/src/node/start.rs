@@ -17,7 +17,7 @@ use crate::group::members::{self, Members};
 use crate::group::proposer::Proposer;
 use crate::group::read_index::ReadIndexes;
 use crate::history::stamp::StampedTransport;
-use crate::net::{CommitNotices, GroupNetwork, PeerLinks, PeerServer, VotePause};
+use crate::net::{CommitNotices, GroupNetwork, PeerLinks, PeerServer};
 use crate::node::backup::DigestStore;
 use crate::node::scrub;
 use crate::node::space;
@@ -108,11 +108,7 @@ impl NodeBuilder {
         for spec in specs {
             let one = self.begin(spec).await?;
             let alone = one.voters.len() == 1 && one.voters.contains(&self.config.node);
-            let vote_pause = if one.pristine || alone {
-                VotePause::None
-            } else {
-                VotePause::Until(votes_from)
-            };
+            let vote_pause = (!one.pristine && !alone).then_some(votes_from);
             peer_server.add(&one.group.replica, Arc::clone(&one.notices), vote_pause);
             begun.push(one);
         }
@@ -134,36 +130,23 @@ impl NodeBuilder {
             comparisons: scrub::Comparisons::default(),
             findings: parking_lot::Mutex::default(),
         });
-        let elections = tokio::spawn(elections(begun, votes_from, self.config.timing));
-        let maintenance = tokio::spawn(maintenance::run(Arc::downgrade(&shared)));
-        let space = tokio::spawn(space::run(Arc::downgrade(&shared)));
-        let compare = tokio::spawn(scrub::run(Arc::downgrade(&shared)));
-        scrub::begin(&shared);
-        let history = tokio::spawn(history::run(Arc::downgrade(&shared)));
-        let watchdog = tokio::spawn(watchdog::run(Arc::downgrade(&shared)));
-        let period = Duration::from_millis(self.config.timing.heartbeat_ms);
-        let heartbeats = tokio::spawn(quiesce::run_heartbeats(Arc::downgrade(&shared), period));
-        let probes = tokio::spawn(quiesce::run_probes(Arc::downgrade(&shared)));
-        let election_timers = tokio::spawn(quiesce::run_election_timers(
-            Arc::downgrade(&shared),
-            self.config.timing,
-        ));
-        Ok(Arc::new(Node {
-            shared,
-            tasks: [
-                elections,
-                maintenance,
-                heartbeats,
-                probes,
-                election_timers,
-                space,
-                compare,
-                history,
-                watchdog,
-            ]
-            .map(|t| t.abort_handle())
-            .into(),
-        }))
+        let (timing, node) = (self.config.timing, || Arc::downgrade(&shared));
+        let period = Duration::from_millis(timing.heartbeat_ms);
+        let tasks = [
+            tokio::spawn(elections(begun, votes_from, timing)),
+            tokio::spawn(maintenance::run(node())),
+            tokio::spawn(space::run(node())),
+            tokio::spawn(scrub::run(node())),
+            tokio::spawn(history::run(node())),
+            tokio::spawn(watchdog::run(node())),
+            tokio::spawn(quiesce::run_heartbeats(node(), period)),
+            tokio::spawn(quiesce::run_probes(node())),
+            tokio::spawn(quiesce::run_election_timers(node(), timing)),
+        ];
+        #[cfg(not(feature = "sim"))]
+        scrub::reread::begin(&shared);
+        let tasks = tasks.map(|task| task.abort_handle()).into();
+        Ok(Arc::new(Node { shared, tasks }))
     }
 
     async fn begin(&self, spec: GroupSpec) -> Result<StartedGroup, StartError> {
@@ -187,13 +170,15 @@ impl NodeBuilder {
             )));
         }
         let notices = Arc::<CommitNotices>::default();
-        let peer_links = Arc::clone(&self.peer_links);
-        let network = GroupNetwork::new(
-            (group, log.clone()),
-            peer_links,
-            Arc::clone(&notices),
-            reclaimed.clone(),
-        );
+        let network = GroupNetwork {
+            group,
+            shared: Arc::clone(&self.peer_links),
+            notices: Arc::clone(&notices),
+            reclaimed: reclaimed.clone(),
+            log: log.clone(),
+            catch_ups: Arc::default(),
+            announced: Default::default(),
+        };
         let catch_ups = Arc::clone(&network.catch_ups);
         let node = self.config.node;
         let raft = Raft::new(

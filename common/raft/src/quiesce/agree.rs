@@ -8,11 +8,11 @@ use openraft::async_runtime::WatchReceiver;
 
 use super::failure_detector::PeerStatus;
 use super::peer_monitor::PeerMonitor;
-use super::quiesce_state::QuiesceState;
 use crate::group::Group;
+use crate::group::Replica;
 use crate::net::{PeerRequest, PeerResponse, QuiesceRequest};
 use crate::node::NodeInner;
-use crate::storage::state::Raft;
+use crate::published::PublishedState as _;
 
 /// A group quiesces after this time without work.
 pub(crate) const IDLE: Duration = Duration::from_millis(1500);
@@ -21,11 +21,7 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// True if the log has grown since the group was quiesced. The group is awake then.
 pub(super) fn has_new_entries(group: &Group) -> bool {
-    let last = {
-        let metrics = group.replica.raft.data_metrics();
-        let metrics = metrics.borrow_watched();
-        metrics.last_log
-    };
+    let last = group.replica.raft.data_metrics().borrow_watched().last_log;
     let quiesce_state = &group.replica.quiesce_state;
     let moved = !last.is_some_and(|last| quiesce_state.quiesced_after(last.index()));
     if moved {
@@ -118,28 +114,19 @@ fn ask_members(
 }
 
 /// The follower's answer. If it agrees, it is quiesced from now on.
-pub(crate) fn answer_quiesce(
-    monitor: &PeerMonitor,
-    raft: &Raft,
-    quiesce_state: &QuiesceState,
-    request: &QuiesceRequest,
-) -> PeerResponse {
-    let (vote, leader) = {
-        let metrics = raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        (metrics.vote, metrics.current_leader)
-    };
+pub(crate) fn answer_quiesce(replica: &Replica, request: &QuiesceRequest) -> PeerResponse {
+    let (raft, monitor) = (&replica.raft, &replica.monitor);
+    let (leader, vote) = raft.leader_and_vote();
     let has_all = {
         let metrics = raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let all = Some(request.last_log);
         metrics.last_log == all && metrics.last_applied == all
     };
-    let lives = leader
-        .and_then(NodeId::from_u64)
-        .is_some_and(|leader| leader != monitor.node && monitor.status(leader).is_alive());
+    let lives =
+        leader.is_some_and(|leader| leader != monitor.node && monitor.status(leader).is_alive());
     if vote == request.vote && lives && has_all {
-        quiesce_state.quiesce_follower(vote.leader_id.term);
+        replica.quiesce_state.quiesce_follower(vote.leader_id.term);
         PeerResponse::Quiesced
     } else {
         PeerResponse::StaysAwake

@@ -8,13 +8,11 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
-use openraft::Instant as _;
-use openraft::async_runtime::WatchReceiver;
 
 use super::agree;
-use crate::group::Group;
 use crate::node::NodeInner;
 use crate::node::scan_pace::ScanRounds;
+use crate::published::PublishedState as _;
 
 /// Runs until the node is dropped.
 pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
@@ -51,7 +49,7 @@ pub(crate) async fn run(node: Weak<NodeInner>, period: Duration) {
             }
             // The read lease is four periods long. This renews it after two and a half periods at
             // the latest.
-            if !is_acknowledged(group, period * 3 / 2) {
+            if !group.replica.raft.is_acked_within(period * 3 / 2) {
                 // An error means that the group has stopped.
                 let _ = group.replica.raft.trigger().heartbeat().await;
             }
@@ -74,12 +72,4 @@ fn leader_changes(node: &NodeInner) -> impl Stream<Item = (usize, bool)> + Unpin
             .map(move |now| (at, now.leader == own))
             .boxed()
     }))
-}
-
-/// True if a quorum has acknowledged a message that was sent within this time. A heartbeat is
-/// redundant then.
-fn is_acknowledged(group: &Group, lately: Duration) -> bool {
-    let metrics = group.replica.raft.data_metrics();
-    let acked = metrics.borrow_watched().last_quorum_acked;
-    acked.is_some_and(|at| at.elapsed() < lately)
 }

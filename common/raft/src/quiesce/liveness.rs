@@ -50,8 +50,8 @@ pub(crate) async fn run(node: Weak<NodeInner>) {
             } else {
                 Vec::new()
             };
-            let to_whom = (Arc::clone(&node.monitor), Arc::downgrade(&node));
-            tokio::spawn(exchange(to_whom, peer, claims));
+            let monitor = Arc::clone(&node.monitor);
+            tokio::spawn(exchange(monitor, Arc::downgrade(&node), peer, claims));
         }
         let period = if are_all_alive {
             PROBE_PERIOD
@@ -93,7 +93,8 @@ fn claims(node: &NodeInner, peer: NodeId) -> Vec<(u16, u64)> {
 /// Sends one probe and handles the answer. It does not hold the node, because a silent peer delays
 /// the answer.
 async fn exchange(
-    (monitor, node): (Arc<PeerMonitor>, Weak<NodeInner>),
+    monitor: Arc<PeerMonitor>,
+    node: Weak<NodeInner>,
     peer: NodeId,
     claims: Vec<(u16, u64)>,
 ) {

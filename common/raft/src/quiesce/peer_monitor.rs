@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::election_policy::{ElectionPolicy, LeaderTimeouts, LeaderView, Successor};
 use super::failure_detector::{Detector, PeerStatus};
 use super::quiesce_state::QuiesceState;
+use crate::published::PublishedState as _;
 use crate::storage::state::Raft;
 use crate::{Timing, Transport};
 
@@ -96,15 +97,11 @@ impl PeerMonitor {
 
     /// Whether a replica runs its election timer, campaigns, or waits.
     pub(crate) fn election_policy(&self, of: ReplicaView<'_>) -> ElectionPolicy {
-        let (leader, term) = {
-            let metrics = of.raft.server_metrics();
-            let metrics = metrics.borrow_watched();
-            (metrics.current_leader, metrics.vote.leader_id.term)
-        };
-        if leader == Some(self.node.get()) {
+        let (leader, vote) = of.raft.leader_and_vote();
+        if leader == Some(self.node) {
             return ElectionPolicy::Stay;
         }
-        let Some(leader) = leader.and_then(NodeId::from_u64) else {
+        let Some(leader) = leader else {
             return ElectionPolicy::RunTimer;
         };
         let status = self.status(leader);
@@ -114,7 +111,7 @@ impl PeerMonitor {
             PeerStatus::Alive { .. } | PeerStatus::Unknown => Successor::Other,
         };
         let following = LeaderView {
-            term,
+            term: vote.leader_id.term,
             status,
             quiesced_in,
             heard,

@@ -10,9 +10,10 @@ use eggs_machine::{ApplyContext, Command, CommandHeader, Fault, Outcome, StateMa
 use eggs_proto::{GroupId, NodeId, ProcessRole, Time};
 use openraft::raft::VoteRequest;
 
+use crate::memory_network::MemoryNetwork;
 use crate::net::{PROBE_GROUP, PeerRequest, PeerResponse, ProbeRequest, ProbeResponse, wire};
 use crate::types::{LogId, Vote};
-use crate::{Group, GroupSpec, MemoryNetwork, Node, NodeConfig, Timing};
+use crate::{Group, GroupSpec, Node, NodeConfig, Timing};
 
 struct Nothing;
 

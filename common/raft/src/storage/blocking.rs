@@ -5,18 +5,13 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// Runs `work` where it may block.
-#[cfg(not(feature = "sim"))]
 pub(crate) fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
+    if cfg!(feature = "sim") {
+        return tokio::spawn(async move { work() });
+    }
     tokio::task::spawn_blocking(work)
-}
-
-#[cfg(feature = "sim")]
-pub(crate) fn spawn_blocking<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> JoinHandle<T> {
-    tokio::spawn(async move { work() })
 }
 
 /// A channel for the results of blocking work. The work blocks while `capacity` items wait. In

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use eggs_proto::encode;
 use openraft::entry::EntryPayload;
 use serde::{Deserialize, Serialize};
 
@@ -87,10 +88,6 @@ struct StoredEntry {
 struct StoredApplied {
     members_id: Option<StoredLogId>,
     members: StoredMembers,
-}
-
-fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    postcard::to_stdvec(value).expect("these types always encode")
 }
 
 fn decode<'a, T: Deserialize<'a>>(what: &'static str, bytes: &'a [u8]) -> Result<T, Undecodable> {

@@ -4,7 +4,7 @@
 //! with a number that is never reached. A program that predates system entries stops when it reads
 //! one (`docs/design/formats.md`).
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use eggs_proto::Time;
 use eggs_proto::image::StateKey;
 use serde::{Deserialize, Serialize};
@@ -51,11 +51,7 @@ pub(crate) enum SystemEntry {
 
 impl SystemEntry {
     pub(crate) fn encode(&self) -> Proposal {
-        let body = postcard::to_stdvec(self).expect("orders always encode");
-        let mut bytes = BytesMut::with_capacity(SYSTEM_ENTRY_PREFIX.len() + body.len());
-        bytes.extend_from_slice(&SYSTEM_ENTRY_PREFIX);
-        bytes.extend_from_slice(&body);
-        Proposal(bytes.freeze())
+        Proposal(eggs_proto::encode_after(SYSTEM_ENTRY_PREFIX.to_vec(), self).into())
     }
 
     /// `None` if the proposal holds commands; an error if it is a malformed system entry.

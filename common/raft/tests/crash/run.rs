@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use eggs_proto::meta::MemberStep;
 use eggs_proto::{GroupId, NodeId, ProcessRole};
 use eggs_raft::sim::{Disk, Rot};
-use eggs_raft::{Group, GroupSpec, Limits, MemberChange, Node, NodeConfig, StartError, Timing};
+use eggs_raft::{Group, GroupSpec, Limits, Node, NodeConfig, StartError, Timing};
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -429,13 +430,13 @@ async fn change_members(world: &World, group: u16, random: &mut StdRng) -> Optio
     let deadline = || (Instant::now() + Duration::from_secs(2)).into_std();
     let fresh = (0..NODES).map(node_id).find(|node| !voters.contains(node));
     let Some(fresh) = fresh else {
-        let settled = leader.change_members(MemberChange::Settle, deadline());
+        let settled = leader.change_members(MemberStep::Settle, deadline());
         return settled.await.ok();
     };
-    let add = leader.change_members(MemberChange::AddLearner(fresh), deadline());
+    let add = leader.change_members(MemberStep::AddLearner(fresh), deadline());
     add.await.ok()?;
     let old = voters.iter().nth(random.random_range(0..voters.len()))?;
-    let promote = MemberChange::Promote {
+    let promote = MemberStep::Promote {
         add: fresh,
         remove: Some(*old),
     };

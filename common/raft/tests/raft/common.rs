@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use crate::memory_network::MemoryNetwork;
 use eggs_machine::{
     ApplyContext, Command, CommandHeader, Fault, Outcome, Scan, ScanDirection, StateMachine, Store,
     StoreRead, Table, TableSpec,
 };
+use eggs_proto::meta::MemberStep;
 use eggs_proto::{GroupId, NodeId, ProcessRole, RequestId, Time};
-use eggs_raft::{
-    Group, GroupSpec, Limits, MemberChange, MemoryNetwork, Node, NodeConfig, StartError, Timing,
-};
+use eggs_raft::{Group, GroupSpec, Limits, Node, NodeConfig, StartError, Timing};
 use tokio::task::JoinHandle;
 
 use crate::catch_up::ChunkGate;
@@ -168,7 +168,7 @@ impl Cluster {
     }
 
     /// Repeats one membership step until it succeeds.
-    pub async fn change(&self, group: u16, change: MemberChange) {
+    pub async fn change(&self, group: u16, change: MemberStep) {
         eventually("a change of members", async || {
             let leader = self.leader(group).await;
             let group = self.group(leader, group);
@@ -180,9 +180,9 @@ impl Cluster {
     /// Replaces a member by another node.
     pub async fn replace(&self, group: u16, old: u32, new: u32) {
         let (old, new) = (node_id(old), node_id(new));
-        self.change(group, MemberChange::AddLearner(new)).await;
+        self.change(group, MemberStep::AddLearner(new)).await;
         let (add, remove) = (new, Some(old));
-        self.change(group, MemberChange::Promote { add, remove })
+        self.change(group, MemberStep::Promote { add, remove })
             .await;
     }
 

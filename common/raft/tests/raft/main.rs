@@ -12,6 +12,7 @@ mod commit_index;
 mod follower_reads;
 mod lease_reads;
 mod members;
+mod memory_network;
 mod one_way;
 mod power_cut;
 mod quiesce;
@@ -19,3 +20,6 @@ mod reclaim;
 mod refound;
 mod reset;
 mod scrub;
+
+// For `memory_network`, which the unit tests of the crate share.
+use eggs_raft::{Node, Transport, TransportError};

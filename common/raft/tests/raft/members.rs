@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use eggs_raft::{ChangeError, Limits, MemberChange};
+use eggs_proto::meta::MemberStep;
+use eggs_raft::{ChangeError, Limits};
 
 use crate::common::{
     Cluster, Load, TIMING, command, eventually, has_all, load_seen, node_id, within,
@@ -47,9 +48,9 @@ async fn a_change_whose_leader_crashes_is_finished_by_whoever_repeats_it() {
         let voters = cluster.voters(0).await;
         let leaves = voters.into_iter().find(|index| *index != leader).unwrap();
         cluster
-            .change(0, MemberChange::AddLearner(node_id(spare)))
+            .change(0, MemberStep::AddLearner(node_id(spare)))
             .await;
-        let promote = MemberChange::Promote {
+        let promote = MemberStep::Promote {
             add: node_id(spare),
             remove: Some(node_id(leaves)),
         };
@@ -76,7 +77,7 @@ async fn a_change_whose_leader_crashes_is_finished_by_whoever_repeats_it() {
             .await;
         }
         cluster
-            .change(0, MemberChange::AddLearner(node_id(spare)))
+            .change(0, MemberStep::AddLearner(node_id(spare)))
             .await;
         cluster.change(0, promote).await;
         let voters = cluster.voters(0).await;
@@ -96,13 +97,13 @@ async fn a_lost_learner_disturbs_nobody_and_is_taken_out() {
     cluster.add(0, "load").await;
     let lost = cluster.add_node().await;
     cluster
-        .change(0, MemberChange::AddLearner(node_id(lost)))
+        .change(0, MemberStep::AddLearner(node_id(lost)))
         .await;
     cluster.destroy(lost).await;
     for expected in 2..20 {
         assert_eq!(cluster.add(0, "load").await, expected);
     }
-    let promote = MemberChange::Promote {
+    let promote = MemberStep::Promote {
         add: node_id(lost),
         remove: Some(node_id(0)),
     };
@@ -114,16 +115,16 @@ async fn a_lost_learner_disturbs_nobody_and_is_taken_out() {
     })
     .await;
     let leader = cluster.leader(0).await;
-    let stranger = MemberChange::Promote {
+    let stranger = MemberStep::Promote {
         add: node_id(77),
         remove: None,
     };
     let group = cluster.group(leader, 0);
     let refused = group.change_members(stranger, within(2_000));
     assert_eq!(refused.await, Err(ChangeError::NotMember(node_id(77))));
-    cluster.change(0, MemberChange::Remove(node_id(lost))).await;
+    cluster.change(0, MemberStep::Remove(node_id(lost))).await;
     let follower = cluster.group((leader + 1) % 3, 0);
-    let refused = follower.change_members(MemberChange::Settle, within(2_000));
+    let refused = follower.change_members(MemberStep::Settle, within(2_000));
     assert!(matches!(refused.await, Err(ChangeError::NotLeader { .. })));
     let new = cluster.add_node().await;
     cluster.replace(0, 0, new).await;

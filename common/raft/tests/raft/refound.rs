@@ -1,8 +1,8 @@
 //! A group is founded anew from the replicas that are left.
 
+use eggs_proto::meta::MemberStep;
 use eggs_proto::recovery::NewGroup;
 use eggs_proto::{GroupId, Time};
-use eggs_raft::MemberChange;
 
 use crate::common::{Cluster, eventually, node_id};
 
@@ -45,12 +45,10 @@ async fn a_leader_or_a_follower_goes_on_alone_and_grows_back() {
         assert_eq!(cluster.add(0, "a").await, 3);
         let new = cluster.add_node().await;
         cluster
-            .change(0, MemberChange::AddLearner(node_id(new)))
+            .change(0, MemberStep::AddLearner(node_id(new)))
             .await;
         let (add, remove) = (node_id(new), None);
-        cluster
-            .change(0, MemberChange::Promote { add, remove })
-            .await;
+        cluster.change(0, MemberStep::Promote { add, remove }).await;
         assert_eq!(cluster.add(0, "a").await, 4);
         cluster.shutdown().await;
     }

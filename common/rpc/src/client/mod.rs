@@ -7,7 +7,7 @@ mod pooled_connection;
 use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -43,7 +43,7 @@ struct ConnectionPool {
     config: Arc<ConnectionConfig>,
     /// Never shrinks. Addresses come from the cluster map, and an entry without connections is
     /// small.
-    addresses: RwLock<HashMap<SocketAddr, Arc<AddressPool>>>,
+    addresses: RwLock<HashMap<SocketAddr, Arc<PooledConnection>>>,
     calls: AtomicU64,
 }
 
@@ -89,12 +89,6 @@ struct ConnectionConfig {
     credentials: Credentials,
     program: String,
     limits: ClientLimits,
-}
-
-/// The connections to one address.
-struct AddressPool {
-    connections: Vec<Arc<PooledConnection>>,
-    next: AtomicUsize,
 }
 
 impl Client {
@@ -259,47 +253,16 @@ fn deadline(timeout: Duration) -> Instant {
 
 impl ConnectionPool {
     fn connection(&self, to: SocketAddr) -> Arc<PooledConnection> {
-        let known = {
-            let addresses = self.addresses.read();
-            addresses.get(&to).cloned()
-        };
-        let connections = known.unwrap_or_else(|| {
-            let mut addresses = self.addresses.write();
-            let connections = addresses
-                .entry(to)
-                .or_insert_with(|| Arc::new(AddressPool::new(&self.config, to)));
-            connections.clone()
-        });
-        connections.pick()
+        let known = self.addresses.read().get(&to).cloned();
+        let create = || Arc::new(PooledConnection::new(self.config.clone(), to));
+        known.unwrap_or_else(|| Arc::clone(self.addresses.write().entry(to).or_insert_with(create)))
     }
 }
 
 impl Drop for ConnectionPool {
     fn drop(&mut self) {
-        let addresses = self.addresses.get_mut();
-        for pooled in addresses
-            .values()
-            .flat_map(|connections| &connections.connections)
-        {
+        for pooled in self.addresses.get_mut().values() {
             pooled.close();
         }
-    }
-}
-
-impl AddressPool {
-    fn new(config: &Arc<ConnectionConfig>, to: SocketAddr) -> Self {
-        let count = config.limits.connections_per_address.max(1);
-        let pooled = || Arc::new(PooledConnection::new(config.clone(), to));
-        Self {
-            connections: std::iter::repeat_with(pooled).take(count).collect(),
-            next: AtomicUsize::new(0),
-        }
-    }
-
-    fn pick(&self) -> Arc<PooledConnection> {
-        if self.connections.len() == 1 {
-            return self.connections[0].clone();
-        }
-        self.connections[self.next.fetch_add(1, Ordering::Relaxed) % self.connections.len()].clone()
     }
 }

@@ -120,21 +120,11 @@ impl PooledConnection {
 
     fn settle(&self, result: &Result<Arc<ClientConnection>, RpcError>) {
         let mut state = self.state.lock();
-        match (&*state, result) {
-            (ConnectionState::Closed, Ok(connection)) => connection.close(),
-            (ConnectionState::Closed, Err(_)) => {}
-            (
-                ConnectionState::Connecting(_) | ConnectionState::Empty | ConnectionState::Open(_),
-                Ok(connection),
-            ) => {
-                *state = ConnectionState::Open(connection.clone());
-            }
-            (
-                ConnectionState::Connecting(_) | ConnectionState::Empty | ConnectionState::Open(_),
-                Err(_),
-            ) => {
-                *state = ConnectionState::Empty;
-            }
+        match (result, matches!(*state, ConnectionState::Closed)) {
+            (Ok(connection), true) => connection.close(),
+            (Err(_), true) => {}
+            (Ok(connection), false) => *state = ConnectionState::Open(connection.clone()),
+            (Err(_), false) => *state = ConnectionState::Empty,
         }
     }
 

@@ -38,11 +38,6 @@ pub enum BadCredential {
     /// It cannot be parsed, or its parts do not fit together.
     #[error("this is no credential of EggsFS, or it is damaged: ask the operator for a new one")]
     Damaged,
-    /// It has the format that came before certificates.
-    #[error(
-        "this is a shared secret of an earlier version: make new credentials with `eggscli secret`"
-    )]
-    SharedSecret,
     /// It cannot sign.
     #[error("only the cluster secret can issue credentials")]
     NoAuthority,

@@ -79,11 +79,6 @@ impl CertifiedKey {
     }
 
     fn from_text(text: &str) -> Result<Self, BadCredential> {
-        let is_shared_secret =
-            text.trim().len() == 64 && text.trim().bytes().all(|byte| byte.is_ascii_hexdigit());
-        if is_shared_secret || text.contains("eggsfs-identity-1") {
-            return Err(BadCredential::SharedSecret);
-        }
         let blocks = pem::parse_many(text).map_err(|_| BadCredential::Damaged)?;
         let find = |tag| {
             let block = blocks.iter().find(|block| block.tag() == tag);

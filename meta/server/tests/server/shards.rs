@@ -179,7 +179,7 @@ async fn a_directory_or_port_of_another_is_one_clear_sentence() {
     };
     let error = eggs_meta_server::start_shard(other).await.unwrap_err();
     let text = format!("{error:#}");
-    assert!(text.contains("belongs to shard0, this is shard1"), "{text}");
+    assert!(text.contains("belongs to shard0, not to shard1"), "{text}");
 }
 
 #[tokio::test]

@@ -166,7 +166,7 @@ fn a_directory_belongs_to_one_process() {
     };
     let line = second.complaint(dir.path());
     assert!(
-        line.contains("belongs to eggsshuckle shuckle0 of cluster `eggsfs`, not to"),
+        line.contains("belongs to shuckle0 of cluster `eggsfs`, not to"),
         "{line}"
     );
 

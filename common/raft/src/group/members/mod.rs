@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use eggs_proto::NodeId;
+use eggs_proto::meta::MemberStep;
 
 use crate::types::StoredMembership;
 
@@ -51,24 +52,6 @@ impl Members {
             voters,
         }
     }
-}
-
-/// One step of a membership change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MemberChange {
-    /// Adds a learner: it receives the log and does not vote.
-    AddLearner(NodeId),
-    /// Makes a learner a voter, and optionally removes another voter.
-    Promote {
-        /// The learner that becomes a voter.
-        add: NodeId,
-        /// The voter that leaves.
-        remove: Option<NodeId>,
-    },
-    /// Removes a voter or learner.
-    Remove(NodeId),
-    /// Finishes an interrupted change of voters.
-    Settle,
 }
 
 /// Why a step failed. The membership is unchanged, except after [`ChangeError::Deadline`] and
@@ -169,17 +152,17 @@ impl ChangeContext {
     }
 
     /// Decides on a step.
-    pub(crate) fn decide(&self, change: MemberChange) -> Result<ChangeStep, ChangeError> {
+    pub(crate) fn decide(&self, change: MemberStep) -> Result<ChangeStep, ChangeError> {
         let members = &self.members;
-        if members.is_joint() && !matches!(change, MemberChange::Settle) {
+        if members.is_joint() && !matches!(change, MemberStep::Settle) {
             return Err(ChangeError::Busy);
         }
         match change {
-            MemberChange::Settle if members.is_joint() => {
+            MemberStep::Settle if members.is_joint() => {
                 Ok(ChangeStep::Vote(members.target.clone()))
             }
-            MemberChange::Settle => Ok(ChangeStep::Done),
-            MemberChange::AddLearner(node) => {
+            MemberStep::Settle => Ok(ChangeStep::Done),
+            MemberStep::AddLearner(node) => {
                 if members.voters.contains(&node) || members.learners.contains(&node) {
                     Ok(ChangeStep::Done)
                 } else if members.learners.len() >= LEARNERS_MAX {
@@ -188,12 +171,12 @@ impl ChangeContext {
                     Ok(ChangeStep::Learn(node))
                 }
             }
-            MemberChange::Promote { add, remove } => self.promote(add, remove),
-            MemberChange::Remove(node) if members.learners.contains(&node) => {
+            MemberStep::Promote { add, remove } => self.promote(add, remove),
+            MemberStep::Remove(node) if members.learners.contains(&node) => {
                 Ok(ChangeStep::Forget(node))
             }
-            MemberChange::Remove(node) if !members.voters.contains(&node) => Ok(ChangeStep::Done),
-            MemberChange::Remove(node) => self.vote(node, members.voters.clone(), Some(node)),
+            MemberStep::Remove(node) if !members.voters.contains(&node) => Ok(ChangeStep::Done),
+            MemberStep::Remove(node) => self.vote(node, members.voters.clone(), Some(node)),
         }
     }
 

@@ -33,8 +33,8 @@ fn change_context(voters: &[u32], learners: &[u32]) -> ChangeContext {
     }
 }
 
-fn replace(add: u32, remove: u32) -> MemberChange {
-    MemberChange::Promote {
+fn replace(add: u32, remove: u32) -> MemberStep {
+    MemberStep::Promote {
         add: node(add),
         remove: Some(node(remove)),
     }
@@ -43,7 +43,7 @@ fn replace(add: u32, remove: u32) -> MemberChange {
 #[test]
 fn a_replacement_goes_step_by_step_and_may_be_repeated() {
     let before = change_context(&[0, 1, 2], &[]);
-    let learn = MemberChange::AddLearner(node(3));
+    let learn = MemberStep::AddLearner(node(3));
     assert_eq!(before.decide(learn), Ok(ChangeStep::Learn(node(3))));
     let stranger = before.decide(replace(3, 2));
     assert_eq!(stranger, Err(ChangeError::NotMember(node(3))));
@@ -52,7 +52,7 @@ fn a_replacement_goes_step_by_step_and_may_be_repeated() {
     let voted = learning.decide(replace(3, 2));
     assert_eq!(voted, Ok(ChangeStep::Vote(nodes(&[0, 1, 3]))));
     let after = change_context(&[0, 1, 3], &[]);
-    for change in [learn, replace(3, 2), MemberChange::Settle] {
+    for change in [learn, replace(3, 2), MemberStep::Settle] {
         assert_eq!(after.decide(change), Ok(ChangeStep::Done), "{change:?}");
     }
     let half = change_context(&[0, 1, 2, 3], &[]);
@@ -82,13 +82,13 @@ fn one_change_at_a_time_and_an_interrupted_one_is_finished() {
     let mut joint = change_context(&[0, 1, 2, 3], &[]);
     joint.members.target = nodes(&[0, 1, 3]);
     for change in [
-        MemberChange::AddLearner(node(9)),
-        MemberChange::Remove(node(1)),
+        MemberStep::AddLearner(node(9)),
+        MemberStep::Remove(node(1)),
         replace(3, 2),
     ] {
         assert_eq!(joint.decide(change), Err(ChangeError::Busy));
     }
-    let settled = joint.decide(MemberChange::Settle);
+    let settled = joint.decide(MemberStep::Settle);
     assert_eq!(settled, Ok(ChangeStep::Vote(nodes(&[0, 1, 3]))));
 }
 
@@ -96,17 +96,17 @@ fn one_change_at_a_time_and_an_interrupted_one_is_finished() {
 fn no_step_leads_to_where_nobody_answers() {
     let mut dead = change_context(&[0, 1, 2], &[]);
     dead.progress.remove(&node(1));
-    let removed = dead.decide(MemberChange::Remove(node(2)));
+    let removed = dead.decide(MemberStep::Remove(node(2)));
     assert_eq!(removed, Err(ChangeError::NoMajority(node(2))));
     assert_eq!(
-        dead.decide(MemberChange::Remove(node(1))),
+        dead.decide(MemberStep::Remove(node(1))),
         Ok(ChangeStep::Vote(nodes(&[0, 2])))
     );
     let alone = change_context(&[0], &[]);
-    let last = alone.decide(MemberChange::Remove(node(0)));
+    let last = alone.decide(MemberStep::Remove(node(0)));
     assert_eq!(last, Err(ChangeError::NoMajority(node(0))));
     let full = change_context(&[0, 1, 2], &[10, 11, 12, 13]);
-    let learn = full.decide(MemberChange::AddLearner(node(14)));
+    let learn = full.decide(MemberStep::AddLearner(node(14)));
     assert_eq!(learn, Err(ChangeError::TooMany));
 }
 

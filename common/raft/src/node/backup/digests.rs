@@ -64,7 +64,8 @@ impl DigestStore {
     pub(crate) fn begin(
         self: &Arc<Self>,
         state: &Arc<StateDb>,
-        (group, index): (GroupId, u64),
+        group: GroupId,
+        applied: crate::types::LogId,
         id: u64,
         range: DigestRange,
     ) {
@@ -82,6 +83,7 @@ impl DigestStore {
             let began = Instant::now();
             match view.digest(&range) {
                 Ok((tables, next)) => {
+                    let index = applied.index();
                     let digest = StateDigest { index, tables };
                     let took = began.elapsed();
                     this.made.lock().insert(

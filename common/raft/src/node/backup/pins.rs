@@ -95,7 +95,8 @@ impl PinnedStates {
         &self,
         pin: u64,
         group: GroupId,
-        (after, known): (Option<StateKey>, Option<PieceId>),
+        after: Option<StateKey>,
+        known: Option<PieceId>,
     ) -> CallResult<StatePiece> {
         let asks = self.kept.lock().get(&pin).map(|pin| pin.asks.clone());
         let asks = asks.ok_or_else(gone)?;

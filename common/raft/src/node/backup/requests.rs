@@ -31,7 +31,8 @@ impl Node {
     /// Makes all replicas of a group compute a digest.
     pub(crate) async fn compute_digests(
         &self,
-        (group, id): (GroupId, u64),
+        group: GroupId,
+        id: u64,
         deadline: Instant,
     ) -> CallResult<MetaReply> {
         let group = self.group(group).ok_or(CallError::NotHosted)?;
@@ -53,7 +54,8 @@ impl Node {
     /// Executes one step of a restore.
     pub(crate) async fn restore(
         &self,
-        (group, restore): (GroupId, u64),
+        group: GroupId,
+        restore: u64,
         step: RestoreStep,
         deadline: Instant,
     ) -> CallResult<MetaReply> {

@@ -153,7 +153,7 @@ pub(crate) async fn collect(
     let is_awaited = || is_wanted() && Instant::now() < end;
     let answers = voters
         .iter()
-        .map(|voter| digest_of(node, (group, id), *voter, &is_awaited));
+        .map(|voter| digest_of(node, group, id, *voter, &is_awaited));
     let answers = futures::future::join_all(answers).await;
     let answers: Vec<_> = voters.iter().copied().zip(answers).collect();
     let next = node.digests.next_range(group, id);
@@ -163,7 +163,8 @@ pub(crate) async fn collect(
 /// Asks a replica for its digest while that is awaited.
 async fn digest_of(
     node: &NodeInner,
-    (group, id): (GroupId, u64),
+    group: GroupId,
+    id: u64,
     voter: NodeId,
     is_awaited: &(dyn Fn() -> bool + Sync),
 ) -> DigestAnswer {

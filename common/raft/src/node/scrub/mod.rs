@@ -6,11 +6,11 @@
 
 mod compare;
 mod comparisons;
-mod reread;
+#[cfg(not(feature = "sim"))]
+pub(crate) mod reread;
 
 pub(crate) use compare::{check_own_digest, collect, run};
 pub(crate) use comparisons::Comparisons;
-pub(crate) use reread::begin;
 
 /// Part of the error message when a replica differs from the majority.
 pub(crate) const DIFFERS: &str = "holds other rows than a majority of its group";

@@ -19,6 +19,11 @@ pub(crate) const ENTRIES: &str = "entries";
 pub(crate) const FACTS: &str = "facts";
 pub(crate) const BATCH_KEY: &[u8] = b"batch";
 pub(crate) const RUNS_KEY: &[u8] = b"runs";
+pub(crate) const VOTE: u8 = b'v';
+pub(crate) const PURGED: u8 = b'p';
+pub(crate) const COMMITTED: u8 = b'c';
+pub(crate) const FORKED: u8 = b'f';
+pub(crate) const TERMS: u8 = b't';
 const SEEN_PREFIX: &[u8] = b"seen";
 
 pub(crate) fn entry_key(group: GroupId, index: u64) -> [u8; 10] {
@@ -37,29 +42,9 @@ pub(crate) fn parse_entry_key(key: &[u8]) -> Option<(GroupId, u64)> {
     ))
 }
 
-pub(crate) fn vote_key(group: GroupId) -> [u8; 3] {
+pub(crate) fn fact_key(group: GroupId, tag: u8) -> [u8; 3] {
     let [high, low] = group.0.to_be_bytes();
-    [high, low, b'v']
-}
-
-pub(crate) fn purged_key(group: GroupId) -> [u8; 3] {
-    let [high, low] = group.0.to_be_bytes();
-    [high, low, b'p']
-}
-
-pub(crate) fn committed_key(group: GroupId) -> [u8; 3] {
-    let [high, low] = group.0.to_be_bytes();
-    [high, low, b'c']
-}
-
-pub(crate) fn forked_key(group: GroupId) -> [u8; 3] {
-    let [high, low] = group.0.to_be_bytes();
-    [high, low, b'f']
-}
-
-pub(crate) fn terms_key(group: GroupId) -> [u8; 3] {
-    let [high, low] = group.0.to_be_bytes();
-    [high, low, b't']
+    [high, low, tag]
 }
 
 pub(crate) fn seen_key(peer: NodeId) -> Vec<u8> {
@@ -101,11 +86,11 @@ mod tests {
     #[test]
     fn bytes_are_pinned() {
         assert_eq!(entry_key(GroupId(258), 3), [1, 2, 0, 0, 0, 0, 0, 0, 0, 3]);
-        assert_eq!(vote_key(GroupId(258)), [1, 2, b'v']);
-        assert_eq!(purged_key(GroupId(258)), [1, 2, b'p']);
-        assert_eq!(committed_key(GroupId(258)), [1, 2, b'c']);
-        assert_eq!(forked_key(GroupId(258)), [1, 2, b'f']);
-        assert_eq!(terms_key(GroupId(258)), [1, 2, b't']);
+        assert_eq!(fact_key(GroupId(258), VOTE), [1, 2, b'v']);
+        assert_eq!(fact_key(GroupId(258), PURGED), [1, 2, b'p']);
+        assert_eq!(fact_key(GroupId(258), COMMITTED), [1, 2, b'c']);
+        assert_eq!(fact_key(GroupId(258), FORKED), [1, 2, b'f']);
+        assert_eq!(fact_key(GroupId(258), TERMS), [1, 2, b't']);
         let peer = NodeId::new(eggs_proto::ProcessRole::Shard, 3);
         assert_eq!(parse_seen_key(&seen_key(peer)), Some(peer));
         assert_eq!(first_hash(GroupId(0)), xxh64(&[0, 0], 0));

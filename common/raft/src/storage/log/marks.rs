@@ -49,7 +49,7 @@ impl GroupLog {
     pub(crate) fn note_committed(&self, committed: Option<LogId>) {
         let mut noted = self.marks.committed.lock();
         if let Some(id) = committed.filter(|_| committed > *noted) {
-            let key = keys::committed_key(self.group);
+            let key = keys::fact_key(self.group, keys::COMMITTED);
             if self.db.store_fact(&key, codec::encode_log_id(&id)) {
                 *noted = committed;
             }
@@ -71,7 +71,7 @@ impl GroupLog {
         self.marks.has_forked.store(true, Ordering::Relaxed);
         if let Some(last) = last {
             // Without the note, the next start finds the fork again.
-            let key = keys::forked_key(self.group);
+            let key = keys::fact_key(self.group, keys::FORKED);
             self.db.store_fact(&key, codec::encode_log_id(&last));
         }
     }

@@ -159,12 +159,12 @@ fn read_facts(db: &DB) -> Result<RecoveredStore, StartError> {
         let log = recovered.groups.entry(group).or_default();
         let bad = |cause: codec::Undecodable| damage(group, 0, &cause.to_string());
         match tag {
-            b'v' => log.vote = Some(codec::decode_vote(&value).map_err(bad)?),
-            b'c' => log.committed = Some(codec::decode_log_id(&value).map_err(bad)?),
-            b'f' => log.forked_at = Some(codec::decode_log_id(&value).map_err(bad)?),
+            keys::VOTE => log.vote = Some(codec::decode_vote(&value).map_err(bad)?),
+            keys::COMMITTED => log.committed = Some(codec::decode_log_id(&value).map_err(bad)?),
+            keys::FORKED => log.forked_at = Some(codec::decode_log_id(&value).map_err(bad)?),
             // Without them, the log only proves less.
-            b't' => log.terms = eggs_proto::decode(&value).unwrap_or_default(),
-            b'p' => {
+            keys::TERMS => log.terms = eggs_proto::decode(&value).unwrap_or_default(),
+            keys::PURGED => {
                 let (hash, id) = keys::split_hash(&value)
                     .ok_or_else(|| damage(group, 0, "the purge fact is too short"))?;
                 let purged = codec::decode_log_id(id).map_err(bad)?;

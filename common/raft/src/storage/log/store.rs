@@ -362,7 +362,7 @@ impl RaftLogStorage<TypeConfig> for GroupLog {
             let mut terms = self.marks.terms.lock();
             terms.purge(log_id);
             LogChange::Fact {
-                key: keys::terms_key(self.group).to_vec(),
+                key: keys::fact_key(self.group, keys::TERMS).to_vec(),
                 value: eggs_proto::encode(&*terms),
             }
         };

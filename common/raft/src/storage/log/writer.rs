@@ -118,11 +118,11 @@ impl LogWriter {
                         keys::entry_key(group, 0),
                         keys::entry_key(group, upto.saturating_add(1)),
                     );
-                    batch.put_cf(facts, keys::purged_key(group), value);
+                    batch.put_cf(facts, keys::fact_key(group, keys::PURGED), value);
                 }
                 LogChange::Fact { key, value } => batch.put_cf(facts, key, value),
                 LogChange::Vote(vote) => {
-                    batch.put_cf(facts, keys::vote_key(group), vote);
+                    batch.put_cf(facts, keys::fact_key(group, keys::VOTE), vote);
                     hash = xxh64(vote, hash);
                 }
             }

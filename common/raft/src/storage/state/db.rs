@@ -294,7 +294,8 @@ impl StateDb {
     pub(crate) fn alter(
         &self,
         group: GroupId,
-        (table, key): (Table, &[u8]),
+        table: Table,
+        key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<(), Fault> {
         let mut changes = Changes::default();

@@ -1,9 +1,15 @@
 //! Replaces a group's state by a checkpoint. A crash only delays the installation.
 //!
 //! 1. The complete checkpoint is a synced file.
+//! 2. Write and flush a note with the file's name.
+//! 3. Delete the group's rows and write those of the checkpoint.
+//! 4. Write the applied index, remove the note, and flush.
+//! 5. Delete the file.
+//!
+//! A node that finds the note at its start continues with step 3.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use crate::storage::kv::{Direction, IteratorMode, WriteBatch};
 use eggs_machine::{Fault, Table};
@@ -34,8 +40,7 @@ impl StateDb {
         self.replace(group, staged, applied)
     }
 
-    /// . Write and flush a note with the file's name.
-    /// its rows are replaced.
+    /// Step 2: records durably that the rows of the group are being replaced.
     pub(crate) fn note(
         &self,
         group: GroupId,
@@ -58,7 +63,7 @@ impl StateDb {
         self.flush_blocking()
     }
 
-    /// . Delete the group's rows and write those of the checkpoint.
+    /// Completes the installations that a crash has interrupted, and removes all staged files.
     pub(crate) fn finish_installs(&self) -> Result<(), Fault> {
         for (group, note) in self.notes()? {
             let note: InstallNote = postcard::from_bytes(&note)
@@ -132,31 +137,19 @@ impl StateDb {
         }
         self.write_around(group, batch)?;
         self.flush_blocking()?;
-        remove(&staged.path)
+        eggs_durable::ignore_missing(fs::remove_file(&staged.path)).map_err(io_fault)
     }
 
-    /// . Write the applied index, remove the note, and flush.
+    /// Adds the deletion of all rows of a group to a batch.
     pub(super) fn clear(&self, batch: &mut WriteBatch, group: GroupId) -> Result<(), Fault> {
         for table in self.tables() {
-            self.clear_table(batch, group, table)?;
+            let family = self.family(table)?;
+            batch.delete_range_cf(family, group.0.to_be_bytes(), group_end(group)?);
         }
         Ok(())
     }
 
-    fn clear_table(
-        &self,
-        batch: &mut WriteBatch,
-        group: GroupId,
-        table: Table,
-    ) -> Result<(), Fault> {
-        let family = self.family(table)?;
-        batch.delete_range_cf(family, group.0.to_be_bytes(), group_end(group)?);
-        Ok(())
-    }
-
-    /// . Delete the file.
-    ///
-    /// A node that finds the note at its start continues with step 3.
+    /// Writes the current state of a group to a file of chunks; blocks.
     pub(crate) fn stage(&self, group: GroupId, path: PathBuf) -> Result<StagedFile, Fault> {
         let mut file = ChunkWriter::create(path).map_err(io_fault)?;
         let mut written = Ok(());
@@ -192,13 +185,6 @@ impl StateDb {
             send(chunk.take());
         }
         Ok(())
-    }
-}
-
-fn remove(path: &Path) -> Result<(), Fault> {
-    match fs::remove_file(path) {
-        Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(io_fault(e)),
-        _ => Ok(()),
     }
 }
 

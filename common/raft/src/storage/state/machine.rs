@@ -210,12 +210,7 @@ impl GroupMachine {
             }
             SystemEntry::Digest { id, range } => {
                 let digests = &self.context.digests;
-                digests.begin(
-                    &self.state,
-                    (self.group, applied.index()),
-                    *id,
-                    range.clone(),
-                );
+                digests.begin(&self.state, self.group, applied, *id, range.clone());
                 Vec::new()
             }
             SystemEntry::RestoreBegin { .. }

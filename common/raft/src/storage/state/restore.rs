@@ -78,65 +78,37 @@ impl GroupMachine {
     ) -> Result<RestoreState, Fault> {
         let view = GroupView::newest(&self.state, self.group);
         let known = restore_state(&view, self.machine.as_ref())?;
-        match (system, known) {
-            (
-                SystemEntry::RestoreBegin { restore },
-                RestoreState::Empty | RestoreState::Under { .. },
-            ) => {
+        let expects = |restore, next| known == RestoreState::Under { restore, next };
+        let may_begin = matches!(known, RestoreState::Empty | RestoreState::Under { .. });
+        let record = match *system {
+            SystemEntry::RestoreBegin { restore } if may_begin => {
                 self.state.clear(batch, self.group)?;
-                let (restore, next) = (*restore, 0);
-                self.record(batch, RestoreRecord::Under { restore, next })
+                RestoreRecord::Under { restore, next: 0 }
             }
-            (
-                SystemEntry::RestorePart {
-                    restore,
-                    sequence,
-                    now,
-                    chunk,
-                },
-                RestoreState::Under {
-                    restore: under,
-                    next,
-                },
-            ) if *restore == under && *sequence == next => {
+            SystemEntry::RestorePart {
+                restore,
+                sequence,
+                now,
+                ref chunk,
+            } if expects(restore, sequence) => {
                 let mut rows = WriteBatch::default();
-                if !self.fill(&mut rows, *now, chunk)? {
+                if !self.fill(&mut rows, now, chunk)? {
                     return Ok(RestoreState::Unreadable);
                 }
                 *batch = rows;
-                let next = next.saturating_add(1);
-                self.record(
-                    batch,
-                    RestoreRecord::Under {
-                        restore: under,
-                        next,
-                    },
-                )
+                let next = sequence.saturating_add(1);
+                RestoreRecord::Under { restore, next }
             }
-            (
-                SystemEntry::RestoreEnd { restore, parts },
-                RestoreState::Under {
-                    restore: under,
-                    next,
-                },
-            ) if *restore == under && *parts == next => {
-                let restore = under;
-                self.record(batch, RestoreRecord::Done { restore })
+            SystemEntry::RestoreEnd { restore, parts } if expects(restore, parts) => {
+                RestoreRecord::Done { restore }
             }
-            (
-                SystemEntry::RestoreBegin { .. }
-                | SystemEntry::RestorePart { .. }
-                | SystemEntry::RestoreEnd { .. }
-                | SystemEntry::SkipIds { .. }
-                | SystemEntry::Digest { .. },
-                known,
-            ) => Ok(known),
-        }
-    }
-
-    fn record(&self, batch: &mut WriteBatch, record: RestoreRecord) -> Result<RestoreState, Fault> {
-        let (table, key) = RECORD;
-        self.put_row(batch, table, key, &to_bytes(&record))?;
+            SystemEntry::RestoreBegin { .. }
+            | SystemEntry::RestorePart { .. }
+            | SystemEntry::RestoreEnd { .. }
+            | SystemEntry::SkipIds { .. }
+            | SystemEntry::Digest { .. } => return Ok(known),
+        };
+        self.put_row(batch, RECORD.0, RECORD.1, &to_bytes(&record))?;
         Ok(record.state())
     }
 

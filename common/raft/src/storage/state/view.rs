@@ -16,36 +16,15 @@ use super::write_buffer::WriteBuffer;
 pub(crate) struct GroupView<'a> {
     state: &'a StateDb,
     group: GroupId,
-    when: ViewTime<'a>,
+    pending: Arc<WriteBuffer>,
+    /// `None` for the newest rows.
+    snapshot: Option<StoreSnapshot<'a>>,
 }
 
-/// Whether a view is a snapshot.
-enum ViewTime<'a> {
-    Newest(Arc<WriteBuffer>),
-    Snapshot(StoreSnapshot<'a>),
-}
-
-/// A snapshot of the store and of the write buffer. The fields are dropped in order: the options
-/// refer to the snapshot.
+/// A snapshot of the store. The fields are dropped in order: the options refer to the snapshot.
 struct StoreSnapshot<'a> {
     options: ReadOptions,
     snapshot: SnapshotWithThreadMode<'a, DB>,
-    pending: Arc<WriteBuffer>,
-}
-
-impl<'a> StoreSnapshot<'a> {
-    /// Takes a snapshot. The caller holds the group's lock, so no rows move from the buffer to the
-    /// store in between.
-    fn now(state: &'a StateDb, recent: &GroupCache) -> Self {
-        let snapshot = state.db.snapshot();
-        let mut options = ReadOptions::default();
-        options.set_snapshot(&snapshot);
-        Self {
-            options,
-            snapshot,
-            pending: Arc::clone(&recent.pending),
-        }
-    }
 }
 
 impl<'a> GroupView<'a> {
@@ -56,7 +35,8 @@ impl<'a> GroupView<'a> {
         Self {
             state,
             group,
-            when: ViewTime::Newest(pending),
+            pending,
+            snapshot: None,
         }
     }
 
@@ -65,12 +45,17 @@ impl<'a> GroupView<'a> {
         Self::at(state, group, &state.slot(group).lock())
     }
 
-    /// A snapshot of the current state, taken under the group's lock.
+    /// A snapshot of the current state. The caller holds the group's lock, so no rows move from
+    /// the buffer to the store meanwhile.
     pub(super) fn at(state: &'a StateDb, group: GroupId, recent: &GroupCache) -> Self {
+        let snapshot = state.db.snapshot();
+        let mut options = ReadOptions::default();
+        options.set_snapshot(&snapshot);
         Self {
             state,
             group,
-            when: ViewTime::Snapshot(StoreSnapshot::now(state, recent)),
+            pending: Arc::clone(&recent.pending),
+            snapshot: Some(StoreSnapshot { options, snapshot }),
         }
     }
 
@@ -80,23 +65,14 @@ impl<'a> GroupView<'a> {
 
     /// Options for single keys.
     fn options(&self) -> &ReadOptions {
-        match &self.when {
-            ViewTime::Newest(_) => &self.state.newest,
-            ViewTime::Snapshot(snapshot) => &snapshot.options,
-        }
-    }
-
-    fn pending(&self) -> &WriteBuffer {
-        match &self.when {
-            ViewTime::Newest(pending) => pending,
-            ViewTime::Snapshot(snapshot) => &snapshot.pending,
-        }
+        let snapshot = self.snapshot.as_ref();
+        snapshot.map_or(&self.state.newest, |snapshot| &snapshot.options)
     }
 
     /// Options for a scan; the caller sets the bounds.
     fn scan_options(&self) -> ReadOptions {
         let mut options = ReadOptions::default();
-        if let ViewTime::Snapshot(snapshot) = &self.when {
+        if let Some(snapshot) = &self.snapshot {
             options.set_snapshot(&snapshot.snapshot);
         }
         options
@@ -180,15 +156,15 @@ impl StoreRead for StoredRows<'_, '_> {
 
 impl StoreRead for GroupView<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, Fault> {
-        Over::new(&StoredRows(self), &self.pending().changes).get(table, key)
+        Over::new(&StoredRows(self), &self.pending.changes).get(table, key)
     }
 
     fn get_many(&self, table: Table, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
-        Over::new(&StoredRows(self), &self.pending().changes).get_many(table, keys)
+        Over::new(&StoredRows(self), &self.pending.changes).get_many(table, keys)
     }
 
     fn scan(&self, scan: Scan<'_>, visit: &mut Visit<'_>) -> Result<(), Fault> {
-        Over::new(&StoredRows(self), &self.pending().changes).scan(scan, visit)
+        Over::new(&StoredRows(self), &self.pending.changes).scan(scan, visit)
     }
 }
 
@@ -235,7 +211,7 @@ impl GroupView<'_> {
     /// The last applied entry and membership.
     pub(crate) fn applied(&self) -> Result<super::db::AppliedState, Fault> {
         let mut applied = self.state.applied_in(self.group, self.options())?;
-        applied.last = self.pending().applied.or(applied.last);
+        applied.last = self.pending.applied.or(applied.last);
         Ok(applied)
     }
 }

@@ -11,7 +11,8 @@ mod on_ext4;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use eggs_raft::{Group, Limits, MemoryNetwork};
+use crate::memory_network::MemoryNetwork;
+use eggs_raft::{Group, Limits};
 use tokio::task::JoinHandle;
 
 use crate::common::{Cluster, TIMING, command, counter, eventually, node_id, sum, within};

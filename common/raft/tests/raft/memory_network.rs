@@ -1,4 +1,4 @@
-//! Connects nodes of one process without sockets, for tests and benchmarks.
+//! Connects nodes of one process without sockets.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
