@@ -49,6 +49,10 @@ deps: ## installs what a build needs; ROCKSDB=compiled does without a ready-made
 	@scripts/deps.sh build
 	@scripts/rocksdb.sh
 
+book: #! builds the documentation into a searchable book, and checks its links
+	@scripts/deps.sh book
+	@scripts/book.py $(EGGSFS_CACHE)/mdbook/bin/mdbook $(CARGO_TARGET_DIR)/book
+
 clean: #! removes everything that was compiled
 	cargo clean
 

@@ -25,6 +25,15 @@ need_crate() {
     command -v "$1" >/dev/null 2>&1 || crates="$crates $1@$2"
 }
 
+# need_tool COMMAND VERSION: installs that version into the cache, from conda-forge if possible, because compiling it takes minutes.
+need_tool() {
+    prefix=${EGGSFS_CACHE:-$HOME/.cache/eggsfs}/$1
+    "$prefix/bin/$1" --version 2>/dev/null | grep -qF "$2" && return
+    echo "installing $1 $2 into $prefix"
+    micromamba create -q -y -p "$prefix" --override-channels -c conda-forge "$1=$2" >/dev/null 2>&1 ||
+        env -u CARGO_TARGET_DIR CARGO_PROFILE_DEV_DEBUG=0 cargo install --quiet --debug --locked --force --root "$prefix" "$1@$2"
+}
+
 for part in "$@"; do
     case $part in
     build)
@@ -61,6 +70,10 @@ for part in "$@"; do
         need promtool prometheus
         need_crate pjdfstest 0.2.2
         need_crate fsx 0.3.2
+        ;;
+    book)
+        need python3 python3
+        need_tool mdbook 0.5.2
         ;;
     s3)
         need javac default-jdk-headless

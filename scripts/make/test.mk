@@ -2,7 +2,7 @@
 
 # scripts/stages.sh runs targets one after the other, and those with a + beside them, with the processor time that is left.
 TEST_STAGES := deps-test test-programs +check +doc-test unit promise-test
-REST_STAGES := deps-test-all test-programs \
+REST_STAGES := deps-test-all book test-programs \
 	+s3-tools +python-install +checked-programs +kmod-guest cluster-test s3-test wait \
 	+sim-test +sim-bugs +otlp-test python-test kmod-test wait raft-crash
 # CI has 90 minutes on two cores. It leaves out these stages, and the slow parts of the kernel client's test.

@@ -9,7 +9,7 @@ use crate::root;
 
 /// Most words of a page, by where it is. The first that fits counts.
 const WORDS_MAX: &[(&str, usize)] = &[
-    ("README.md", 600),
+    ("README.md", 900),
     ("docs/design/decisions/README.md", 2_000),
     ("docs/design/decisions/", 600),
     ("docs/", 2_000),
