@@ -25,8 +25,7 @@ impl BlockingClient {
     /// The target of a symlink.
     ///
     /// # Errors
-    /// `Invalid` if the path is not a symlink. Also the [common errors](crate::blocking#errors). A
-    /// retry is safe.
+    /// As [`crate::Client::read_link`]. A retry is safe.
     pub fn read_link(&self, path: impl AsRef<[u8]>) -> Result<Vec<u8>, BlockingError> {
         self.wait(async |client| {
             let found = client.resolve(path, FollowLast::No).await?;

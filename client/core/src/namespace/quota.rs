@@ -25,8 +25,8 @@ impl Client {
     /// Sets the quota of a directory; `None` removes it. Shards enforce it after about two seconds.
     ///
     /// # Errors
-    /// `Forbidden` without the cluster secret. Also the [common errors](crate#errors). A retry is
-    /// safe.
+    /// `Forbidden` without the cluster secret, `NotDirectory`, `Invalid` if the cluster has too
+    /// many quotas. Also the [common errors](crate#errors). A retry is safe.
     pub async fn set_quota(
         &self,
         dir: InodeId,

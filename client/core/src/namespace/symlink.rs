@@ -33,8 +33,8 @@ impl Client {
     /// Returns the target of a symlink.
     ///
     /// # Errors
-    /// `NotFound`, `Invalid` if the inode is not a symlink. Also the [common errors](crate#errors).
-    /// A retry is safe.
+    /// `NotFound`, `IsDirectory`, `Invalid` for a regular or special file. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn read_link(&self, inode: InodeId) -> Result<Vec<u8>, ClientError> {
         let query = ShardQuery::ReadLink { inode };
         let reply = self.shard_query(inode.shard(), query).await?;

@@ -8,16 +8,27 @@ use crate::error::ClientError;
 
 impl Client {
     /// Sends a request to the leader of the registry, with retries, and returns its reply.
+    ///
+    /// # Errors
+    /// The refusals of the request. Also the [common errors](crate#errors). A retry is a new
+    /// request, so it is safe only if the request is idempotent.
     pub async fn registry<R: TypedRequest>(&self, request: R) -> Result<R::Reply, ClientError> {
         Ok(self.inner.cluster.registry(request, self.timeout).await?)
     }
 
-    /// Changes a setting of the cluster. It needs the cluster secret.
+    /// Changes a setting of the cluster.
+    ///
+    /// # Errors
+    /// `Forbidden` without the cluster secret, or the refusal of the new value. Also the
+    /// [common errors](crate#errors). A retry is safe.
     pub async fn change_setting(&self, change: SettingChange) -> Result<(), ClientError> {
         self.registry(change).await
     }
 
     /// Returns the health report of the cluster.
+    ///
+    /// # Errors
+    /// Only the [common errors](crate#errors). A retry is safe.
     pub async fn health(&self) -> Result<HealthReport, ClientError> {
         self.registry(GetHealth).await
     }

@@ -26,14 +26,10 @@ struct ListedPage {
 
 impl S3Call {
     pub async fn list_objects(&self, input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
-        let (max, encoding) = (
-            page_size(input.max_keys)?,
-            KeyEncoding::of(&input.encoding_type)?,
-        );
-        let (prefix, marker) = (
-            input.prefix.unwrap_or_default(),
-            input.marker.unwrap_or_default(),
-        );
+        let max = page_size(input.max_keys)?;
+        let encoding = KeyEncoding::of(&input.encoding_type)?;
+        let prefix = input.prefix.unwrap_or_default();
+        let marker = input.marker.unwrap_or_default();
         let delimiter = input.delimiter.filter(|text| !text.is_empty());
         let listing = listing_of(&prefix, &marker, &delimiter, max);
         let walk = self.list_bucket(&input.bucket, listing);
@@ -58,10 +54,8 @@ impl S3Call {
         &self,
         input: ListObjectsV2Input,
     ) -> S3Result<ListObjectsV2Output> {
-        let (max, encoding) = (
-            page_size(input.max_keys)?,
-            KeyEncoding::of(&input.encoding_type)?,
-        );
+        let max = page_size(input.max_keys)?;
+        let encoding = KeyEncoding::of(&input.encoding_type)?;
         let after = match input.continuation_token.as_deref() {
             None | Some("") => input.start_after.clone().unwrap_or_default(),
             Some(token) => key_of(token)?,

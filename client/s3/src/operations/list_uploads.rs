@@ -20,10 +20,8 @@ impl S3Call {
         input: ListMultipartUploadsInput,
     ) -> S3Result<ListMultipartUploadsOutput> {
         let tree = self.bucket(&input.bucket).await?;
-        let (max, encoding) = (
-            page_size(input.max_uploads)?,
-            KeyEncoding::of(&input.encoding_type)?,
-        );
+        let max = page_size(input.max_uploads)?;
+        let encoding = KeyEncoding::of(&input.encoding_type)?;
         let all = tree.open_uploads().await.map_err(s3_error)?;
         let begin = input.prefix.as_deref().unwrap_or_default();
         let after = input.key_marker.as_deref().unwrap_or_default();
@@ -68,10 +66,8 @@ impl S3Call {
     pub async fn list_parts(&self, input: ListPartsInput) -> S3Result<ListPartsOutput> {
         let tree = self.bucket(&input.bucket).await?;
         let upload = open_upload(&tree, &input.key, &input.upload_id).await?;
-        let (after, max) = (
-            input.part_number_marker.unwrap_or_default(),
-            page_size(input.max_parts)?,
-        );
+        let after = input.part_number_marker.unwrap_or_default();
+        let max = page_size(input.max_parts)?;
         let found = upload.parts().await.map_err(s3_error)?.into_iter();
         let found = found.map(|(number, part)| {
             let sums = shown_of(&part);

@@ -65,14 +65,10 @@ impl S3Call {
         input: ListObjectVersionsInput,
     ) -> S3Result<ListObjectVersionsOutput> {
         let tree = self.bucket(&input.bucket).await?;
-        let (max, encoding) = (
-            page_size(input.max_keys)?,
-            KeyEncoding::of(&input.encoding_type)?,
-        );
-        let (prefix, after) = (
-            input.prefix.unwrap_or_default(),
-            input.key_marker.unwrap_or_default(),
-        );
+        let max = page_size(input.max_keys)?;
+        let encoding = KeyEncoding::of(&input.encoding_type)?;
+        let prefix = input.prefix.unwrap_or_default();
+        let after = input.key_marker.unwrap_or_default();
         let delimiter = input.delimiter.filter(|text| !text.is_empty());
         let marker = input
             .version_id_marker
