@@ -1,4 +1,4 @@
-//! Pages stay short and plain, and their links lead somewhere.
+//! Pages stay short and plain, their links lead somewhere, and the book contains all of them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,10 @@ const WORDS_MAX: &[(&str, usize)] = &[
     ("docs/design/decisions/", 600),
     ("docs/", 2_000),
 ];
+/// Fewest words of a decision record.
+const DECISION_WORDS_MIN: usize = 250;
+/// The parts that each decision record has.
+const DECISION_PARTS: [&str; 4] = ["Problem", "Decision", "Failure cases", "Alternatives"];
 /// Pages that a test or a program writes say so near their beginning.
 const GENERATED: [&str; 2] = ["Generated from", "`make applications`"];
 /// Subjects that hide the actor of a sentence.
@@ -66,19 +70,79 @@ fn prose(text: &str) -> String {
     text.split("```").step_by(2).collect()
 }
 
+/// The targets of the links that stay within the repository.
+fn list_local_links(text: &str) -> Vec<String> {
+    let text = prose(text);
+    let links = text.split("](").skip(1);
+    links
+        .filter_map(|link| Some(link.split_once(')')?.0.to_owned()))
+        .filter(|target| !target.contains("://"))
+        .collect()
+}
+
+/// Returns true if a heading gets this anchor from GitHub and mdBook.
+fn has_anchor(text: &str, anchor: &str) -> bool {
+    let text = prose(text).to_lowercase();
+    let mut headings = text.lines().filter(|line| line.starts_with('#'));
+    headings.any(|heading| {
+        let mut id = heading.trim_start_matches('#').trim().replace(' ', "-");
+        id.retain(|c| c.is_alphanumeric() || matches!(c, '-' | '_'));
+        id == anchor
+    })
+}
+
 #[test]
 fn links_lead_somewhere() -> Result<()> {
     let mut dead = Vec::new();
     for Page { path, text } in all_pages()? {
         let folder = root().join(path.parent().context("a folder")?);
-        for link in prose(&text).split("](").skip(1) {
-            let target = link.split([')', '#']).next().unwrap_or_default();
-            if !target.contains("://") && !folder.join(target).exists() {
-                dead.push(format!("{}: {target}", path.display()));
+        for link in list_local_links(&text) {
+            let is_alive = match link.split_once('#') {
+                None => folder.join(&link).exists(),
+                Some(("", anchor)) => has_anchor(&text, anchor),
+                Some((file, anchor)) => fs::read_to_string(folder.join(file))
+                    .is_ok_and(|target| has_anchor(&target, anchor)),
+            };
+            if !is_alive {
+                dead.push(format!("{}: {link}", path.display()));
             }
         }
     }
     assert!(dead.is_empty(), "{dead:#?}");
+    Ok(())
+}
+
+#[test]
+fn summary_lists_each_page() -> Result<()> {
+    let listed = list_local_links(&fs::read_to_string(root().join("docs/SUMMARY.md"))?);
+    let pages = all_pages()?;
+    let missing: Vec<_> = pages
+        .iter()
+        .filter_map(|page| page.path.to_str()?.strip_prefix("docs/"))
+        .filter(|name| *name != "SUMMARY.md" && !listed.iter().any(|link| link == name))
+        .collect();
+    assert!(missing.is_empty(), "docs/SUMMARY.md lacks {missing:#?}");
+    Ok(())
+}
+
+#[test]
+fn decisions_explain_failures_and_alternatives() -> Result<()> {
+    let mut problems = Vec::new();
+    for Page { path, text } in all_pages()? {
+        if !path.starts_with("docs/design/decisions") || path.ends_with("README.md") {
+            continue;
+        }
+        let name = path.display();
+        if text.split_whitespace().count() < DECISION_WORDS_MIN {
+            problems.push(format!("{name} has under {DECISION_WORDS_MIN} words"));
+        }
+        for part in DECISION_PARTS {
+            if !text.contains(&format!("**{part}.**")) {
+                problems.push(format!("{name} lacks the part **{part}.**"));
+            }
+        }
+    }
+    assert!(problems.is_empty(), "{problems:#?}");
     Ok(())
 }
 
