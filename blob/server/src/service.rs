@@ -4,9 +4,10 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicUsize;
 
 use bytes::Bytes;
+use eggs_authorize::AuditLog;
+use eggs_authorize::access::needs;
 use eggs_block_store::{BlockList, Disk, EraseOrder, PipePool, WriteOrder};
 use eggs_cluster::ExpiringMap;
-use eggs_cluster::access::{AuditLog, needs};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;

@@ -1,12 +1,12 @@
-//! Quotas and the rights of a restricted client, with the checks of `common/cluster`.
+//! Quotas and the rights of a restricted client, with the checks of `common/authorize`.
 //!
 //! Other shards answer the queries of a check at once, and no answer is remembered. The tests of
-//! `common/cluster` cover knowledge that is out of date.
+//! `common/authorize` cover knowledge that is out of date.
 
 use std::time::Duration;
 
-use eggs_cluster::access::{AccessCheck, AccessStop, AccessView, needs};
-use eggs_cluster::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
+use eggs_authorize::access::{AccessCheck, AccessStop, AccessView, needs};
+use eggs_authorize::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
 use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, ShardId};
 

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use eggs_cluster::{ClusterClient, Deadline, QuotaWatch};
+use eggs_authorize::QuotaWatch;
+use eggs_cluster::{ClusterClient, Deadline};
 use eggs_proto::{ClusterMap, RequestId};
 use eggs_rpc::ClientLimits;
 use tokio::runtime::Handle;

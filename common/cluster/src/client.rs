@@ -99,4 +99,9 @@ impl ClusterClient {
             sequence: self.state.sequence.fetch_add(1, Ordering::Relaxed),
         }
     }
+
+    /// The runtime that runs the background tasks of this client.
+    pub fn runtime(&self) -> &Handle {
+        &self.state.runtime
+    }
 }

@@ -3,7 +3,8 @@
 //! **Invariant:** the leader logs a change before it proposes it. So a crash of the leader hides no
 //! change. A second line follows if the group refuses it.
 
-use eggs_cluster::access::{AccessWatch, AuditLog};
+use eggs_authorize::AuditLog;
+use eggs_authorize::access::AccessWatch;
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{

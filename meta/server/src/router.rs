@@ -3,8 +3,8 @@
 use std::future::Future;
 use std::sync::{Arc, OnceLock};
 
+use eggs_authorize::AuditLog;
 use eggs_cluster::ClusterClient;
-use eggs_cluster::access::AuditLog;
 use eggs_host::RecoveryAgent;
 use eggs_proto::meta::{MetaReply, MetaRequest};
 use eggs_proto::settings::RateLimits;

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use eggs_cluster::access::AuditLog;
+use eggs_authorize::AuditLog;
 use eggs_cluster::{ClusterClient, GroupError};
 use eggs_proto::authority::{
     AuthorityReply, AuthorityRequest, CertificateChange, CertificateList, KnownCertificate,

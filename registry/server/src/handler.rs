@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use eggs_cluster::access::AuditLog;
+use eggs_authorize::AuditLog;
 use eggs_host::{NameBinding, ProcessIdentity, RecoveryAgent};
 use eggs_proto::credential::CertificateHolder;
 use eggs_proto::meta::{MetaReply, MetaRequest, Standing};

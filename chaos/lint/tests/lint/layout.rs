@@ -22,6 +22,10 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("eggs-obs", &["eggs-proto", "eggs-rpc", "eggs-trace"]),
     ("eggs-durable", &[]),
     (
+        "eggs-authorize",
+        &["eggs-proto", "eggs-cluster", "eggs-rpc", "eggs-trace"],
+    ),
+    (
         "eggs-raft",
         &[
             "eggs-durable",
@@ -56,6 +60,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-shard",
             "eggs-cdc",
             "eggs-cluster",
+            "eggs-authorize",
             "eggs-host",
         ],
     ),
@@ -71,6 +76,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-obs",
             "eggs-block-store",
             "eggs-cluster",
+            "eggs-authorize",
         ],
     ),
     ("eggs-registry-state", &["eggs-proto", "eggs-machine"]),
@@ -103,6 +109,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-obs",
             "eggs-registry-state",
             "eggs-cluster",
+            "eggs-authorize",
             "eggs-host",
         ],
     ),
@@ -113,6 +120,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-rpc",
             "eggs-trace",
             "eggs-cluster",
+            "eggs-authorize",
             "eggs-erasure",
             "eggs-audit",
         ],
@@ -192,6 +200,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-gc",
             "eggs-client",
             "eggs-cluster",
+            "eggs-authorize",
         ],
     ),
     (

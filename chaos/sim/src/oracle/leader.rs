@@ -1,6 +1,6 @@
 //! What the leader of a shard promises: recalls, leases, quotas and rights.
 
-use eggs_cluster::QuotaVerdict;
+use eggs_authorize::QuotaVerdict;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     CommitContent, LeasedName, ShardChange as C, ShardQuery, ShardReply, ShardRequest, Touched,

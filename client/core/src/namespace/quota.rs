@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use eggs_cluster::{Deadline, QuotaDemand, QuotaVerdict};
+use eggs_authorize::{QuotaDemand, QuotaVerdict};
+use eggs_cluster::Deadline;
 use eggs_proto::registry::SetQuota;
 use eggs_proto::shard::ListEntry;
 use eggs_proto::{DEPTH_MAX, InodeId, Name, QuotaCharge, QuotaLimits, QuotaUse, Refusal};

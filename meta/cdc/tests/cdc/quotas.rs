@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use eggs_cluster::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
+use eggs_authorize::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{CreateFile, Replace, ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{InodeId, Quota, QuotaCharge, QuotaLimits};

@@ -13,9 +13,9 @@ mod waiters;
 
 use std::sync::Arc;
 
+use eggs_authorize::access::AccessWatch;
+use eggs_authorize::{QuotaWatch, RetentionWatch};
 use eggs_cdc::{CDC_TABLES, CdcMachine};
-use eggs_cluster::access::AccessWatch;
-use eggs_cluster::{QuotaWatch, RetentionWatch};
 use eggs_proto::{GroupId, ProcessRole};
 use eggs_raft::GroupSpec;
 

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use eggs_authorize::AuditLog;
+use eggs_authorize::access::{AccessWatch, needs};
+use eggs_authorize::{QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch};
 use eggs_cdc::{CdcAnswer, CdcCommand};
-use eggs_cluster::access::{AccessWatch, AuditLog, needs};
-use eggs_cluster::{
-    ClusterClient, Deadline, QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch,
-};
+use eggs_cluster::{ClusterClient, Deadline};
 use eggs_host::{not_proposed, not_read};
 use eggs_machine::Command;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};

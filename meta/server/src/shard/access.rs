@@ -1,8 +1,8 @@
 //! Requests of restricted clients (ADR 57). A replica checks their rights before it does anything
 //! else with them. A follower may only permit: the leader decides all other cases.
 
+use eggs_authorize::access::{AccessNeed, needs};
 use eggs_cluster::Deadline;
-use eggs_cluster::access::{AccessNeed, needs};
 use eggs_host::not_read;
 use eggs_machine::StoreRead;
 use eggs_proto::settings::RateLimits;

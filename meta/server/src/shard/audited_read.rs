@@ -3,7 +3,7 @@
 //!
 //! **Invariant:** a replica logs a read before it sends the reply.
 
-use eggs_cluster::access::AuditLog;
+use eggs_authorize::AuditLog;
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{InodeHolder, ShardChange, ShardQuery as Q, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, InodeId};

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use eggs_cluster::{Deadline, QuotaDemand, QuotaVerdict};
+use eggs_authorize::{QuotaDemand, QuotaVerdict};
+use eggs_cluster::Deadline;
 use eggs_host::not_proposed;
 use eggs_machine::{Command, StoreRead};
 use eggs_proto::damage::DataNews;

@@ -15,8 +15,9 @@ mod tree_totals;
 
 use std::sync::Arc;
 
-use eggs_cluster::access::AccessWatch;
-use eggs_cluster::{QuotaWatch, RetentionWatch, report_schemes};
+use eggs_authorize::access::AccessWatch;
+use eggs_authorize::{QuotaWatch, RetentionWatch};
+use eggs_cluster::report_schemes;
 use eggs_proto::{GroupId, ProcessRole, ShardId};
 use eggs_raft::GroupSpec;
 use eggs_shard::{ShardMachine, TABLES};

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use eggs_cluster::access::{AccessWatch, AuditLog};
-use eggs_cluster::{ClusterClient, QuotaWatch, RetentionWatch};
+use eggs_authorize::AuditLog;
+use eggs_authorize::access::AccessWatch;
+use eggs_authorize::{QuotaWatch, RetentionWatch};
+use eggs_cluster::ClusterClient;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{LeaseDetail, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};

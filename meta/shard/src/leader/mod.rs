@@ -16,7 +16,7 @@
 //! An extra call of `step` does no harm, so a simulator may step all waiting requests instead.
 //!
 //! A request for a lease never waits: see [`ShardLeader::grant`]. Quotas and the rights of
-//! restricted clients depend on other shards: see `QuotaCheck` and `AccessCheck` in `eggs-cluster`.
+//! restricted clients depend on other shards: see `eggs-authorize`.
 //!
 //! **Invariant:** a request waits for drafts for at most [`RECALL_MS`], and then for leases for at
 //! most [`LONG_LEASE_MS`].

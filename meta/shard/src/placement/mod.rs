@@ -69,10 +69,7 @@ pub(crate) fn place_extent(
         (demand.class, asked)
     };
     if candidates.len() < needed {
-        return Err(crate::ops::replace_blocks::too_few(
-            candidates.len(),
-            needed,
-        ));
+        return Err(too_few(candidates.len(), needed));
     }
     let mut chosen = draw(candidates, demand, wanted, random);
     random.shuffle(&mut chosen);
@@ -202,6 +199,15 @@ mod sample;
 pub(crate) mod share;
 #[cfg(test)]
 mod simulation;
+
+/// The refusal if there are too few failure domains.
+pub(crate) fn too_few(healthy: usize, needed: usize) -> Refusal {
+    let small = |number: usize| u16::try_from(number).unwrap_or(u16::MAX);
+    Refusal::NoSpace {
+        healthy: small(healthy),
+        needed: small(needed),
+    }
+}
 
 #[cfg(test)]
 mod tests {

@@ -13,7 +13,7 @@ use eggs_proto::{
 use super::{
     ArrivingContent, NameOccupant, OldContent, OpenDirectory, Replacement, ShardState, StateReader,
 };
-use crate::ops::create_transient::shorten;
+use crate::ops::write::create_transient::shorten;
 use crate::records::{
     CacheOwner, CachedAttributes, DirectoryStatus, FileLifecycle, FileRecord, InodeRecord,
     ReservedName, TransientState,

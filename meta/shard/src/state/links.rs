@@ -24,7 +24,7 @@ use eggs_proto::{FileTime, InodeId, LINKS_MAX, ReferenceId, Refusal, Time};
 
 use super::{ShardState, StateReader};
 use crate::keys;
-use crate::ops::create_transient::shorten;
+use crate::ops::write::create_transient::shorten;
 use crate::records::{
     DentryRecord, DentryTarget, FileLifecycle, FileRecord, InodeRecord, ReferenceRecord,
 };

@@ -10,7 +10,7 @@ use eggs_proto::shard::CommittedFile;
 use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time};
 
 use super::{ArrivingContent, ShardState, StateReader};
-use crate::ops::create_transient::shorten;
+use crate::ops::write::create_transient::shorten;
 use crate::records::{ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord};
 use crate::result::OpResult;
 

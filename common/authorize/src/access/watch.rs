@@ -1,0 +1,158 @@
+//! Asks shards for what an [`AccessCheck`] lacks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use eggs_cluster::{ClusterClient, Deadline, GroupError};
+use eggs_proto::settings::AuditScope;
+use eggs_proto::shard::{DirectoryInfo, FilePlace, HeldInode, ShardQuery, ShardReply};
+use eggs_proto::{
+    CallError, CallResult, ClientIdentity, Cookie, DEPTH_MAX, FeatureLevel, InodeId, Policy,
+    PolicyKind,
+};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::check::is_below;
+use super::{AccessCheck, AccessNeed, AccessStop, AccessView};
+use crate::AuditLog;
+use crate::shard_query::ask_shard;
+
+/// A directory that moves below an audited one is audited after this time.
+const AUDIT_STALE: Duration = Duration::from_secs(1);
+/// A change waits so long for the shards that know whether it is audited.
+const AUDIT_PATIENCE: Duration = Duration::from_millis(500);
+
+/// Knows the parents of directories, and checks the requests of restricted clients. Clones share
+/// their knowledge.
+///
+/// **Invariant:** a verdict uses no knowledge that is older than five seconds.
+#[derive(Clone)]
+pub struct AccessWatch {
+    cluster: ClusterClient,
+    view: Arc<Mutex<AccessView>>,
+    began: Instant,
+    /// The audit log of the process.
+    pub audit: Arc<AuditLog>,
+}
+
+impl AccessWatch {
+    /// Checks requests with the knowledge of this cluster.
+    pub fn new(cluster: ClusterClient) -> Self {
+        Self {
+            cluster,
+            view: Arc::default(),
+            began: Instant::now(),
+            audit: Arc::default(),
+        }
+    }
+
+    /// Checks the needs of a request. `find` reads what this shard knows about an inode.
+    pub async fn check(
+        &self,
+        identity: &ClientIdentity,
+        (needs, place): (Vec<AccessNeed>, Option<&FilePlace>),
+        find: impl Fn(InodeId, Option<Cookie>) -> CallResult<Option<HeldInode>>,
+        deadline: Deadline,
+    ) -> CallResult<()> {
+        let mut check = AccessCheck::new(identity, needs, place, self.now());
+        loop {
+            let held = match check.inode() {
+                Some((inode, cookie)) => find(inode, cookie)?,
+                None => None,
+            };
+            let query = match check.next(&mut self.view.lock(), held) {
+                Ok(()) => return Ok(()),
+                Err(AccessStop::Refuse(refusal)) => return Err(refusal.into()),
+                Err(AccessStop::Ask(query)) => query,
+            };
+            let now = self.now(); // before the question, because the answer may be as old
+            let answer = ask_shard(&self.cluster, &query, deadline).await;
+            let answer = answer.map_err(unknown)?;
+            check.note(&mut self.view.lock(), (query, answer), now);
+        }
+    }
+
+    /// Returns true if the operator audits any directory.
+    pub fn is_auditing(&self) -> bool {
+        self.cluster
+            .with_settings(|settings| !settings.audited.is_empty())
+    }
+
+    /// Returns true if the operator audits the reads of any directory.
+    pub fn is_auditing_reads(&self) -> bool {
+        self.cluster.with_settings(|settings| {
+            settings
+                .audited
+                .values()
+                .any(|scope| *scope == AuditScope::Reads)
+        })
+    }
+
+    /// Returns true if such requests in a directory belong into the audit log. In doubt they do.
+    pub async fn is_audited(&self, dir: InodeId, scope: AuditScope) -> bool {
+        let is_root = |at| {
+            self.cluster
+                .with_settings(|settings| settings.audited.get(&at) >= Some(&scope))
+        };
+        let deadline = Deadline::after(AUDIT_PATIENCE);
+        let since = self.now().saturating_sub(AUDIT_STALE);
+        loop {
+            let query = match is_below(&self.view.lock().parents, dir, since, is_root) {
+                Ok(verdict) => return verdict,
+                Err(query) => query,
+            };
+            let now = self.now();
+            let Ok(answer) = ask_shard(&self.cluster, &query, deadline).await else {
+                return true;
+            };
+            self.view.lock().parents.note(&query, &answer, now);
+        }
+    }
+
+    /// Turns a directory into a root: it takes over the policies and retention locks that it
+    /// inherits, and becomes its own parent.
+    pub async fn make_root(
+        &self,
+        mut root: DirectoryInfo,
+        level: FeatureLevel,
+        deadline: Deadline,
+    ) -> CallResult<DirectoryInfo> {
+        let mut dir = std::mem::replace(&mut root.parent, root.attributes.inode);
+        let mut found: BTreeMap<PolicyKind, Policy> = (root.policies.into_iter())
+            .map(|own| (own.kind(), own))
+            .collect();
+        for _ in 0..DEPTH_MAX {
+            // Shards of the first level do not know the other query.
+            let query = if level == FeatureLevel::FIRST {
+                ShardQuery::Directory { dir }
+            } else {
+                ShardQuery::DirectoryAtLevel { dir, level }
+            };
+            let answer = ask_shard(&self.cluster, &query, deadline).await;
+            let Ok(ShardReply::Directory(info)) = answer.map_err(unknown)? else {
+                break;
+            };
+            for policy in info.policies {
+                found.entry(policy.kind()).or_insert(policy);
+            }
+            root.has_retention_lock |= info.has_retention_lock;
+            if info.parent == dir {
+                break;
+            }
+            dir = info.parent;
+        }
+        root.policies = found.into_values().collect();
+        Ok(root)
+    }
+
+    fn now(&self) -> Duration {
+        self.began.elapsed()
+    }
+}
+
+/// Another shard does not answer. The client may try again.
+fn unknown(error: GroupError) -> CallError {
+    CallError::Unavailable(format!("cannot check the rights of the client: {error}"))
+}

@@ -1,0 +1,21 @@
+//! Decides whether a request is permitted, by rules that a directory passes on to its tree.
+//!
+//! The ancestors of a directory are on other shards, so no state machine can check these rules. The
+//! leader checks them before it proposes a change, and briefly caches what other shards answer.
+//!
+//! | rule | checked by | if a shard does not answer |
+//! |---|---|---|
+//! | the rights of a restricted client | [`access::AccessWatch`] | the client has to retry |
+//! | retention policies and locks | [`RetentionWatch`] | the client has to retry |
+//! | quotas | [`QuotaWatch`] | the change is accepted |
+
+pub mod access;
+mod audit_log;
+mod parents;
+mod quota;
+mod retention;
+mod shard_query;
+
+pub use audit_log::AuditLog;
+pub use quota::{QuotaCheck, QuotaDemand, QuotaVerdict, QuotaView, QuotaWatch};
+pub use retention::RetentionWatch;

@@ -1,0 +1,329 @@
+//! Registers a process and sends its heartbeats, as [`Announcer`] decides.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use eggs_proto::activity::DiskDevice;
+use eggs_proto::registry::{
+    DiskPace, Heartbeat, RegisterNode, ReportDamage, ReportLatencies, ReportMetricsAddress,
+    ReportProgram, ServiceRegistration, ServiceReport,
+};
+use eggs_proto::upgrade::{Admission, ProgramVersion};
+use eggs_proto::{BlockServiceId, FeatureLevel, GroupId, NodeId};
+use tokio_util::sync::CancellationToken;
+
+use super::activity::describe;
+use super::announcer::{
+    ANNOUNCE_TIMEOUT, AnnounceAction, AnnounceEvent, Announcer, HeartbeatExtra,
+};
+use crate::{
+    ClaimOutcome, ClusterClient, CopyRefused, GroupError, LocationClaimer, ProcessLocation,
+    program_version,
+};
+
+/// Timeout of a claim between two heartbeats. It must not make the next one late.
+const CLAIM_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What a process registers when it starts.
+#[derive(Clone, Debug)]
+pub struct Member {
+    /// The process.
+    pub node: NodeId,
+    /// Address at which it serves, `host:port`.
+    pub address: String,
+    /// Groups that it replicates, with all their members.
+    pub groups: Vec<(GroupId, Vec<NodeId>)>,
+    /// Disks that it serves.
+    pub services: Vec<ServiceRegistration>,
+    /// The drives under these disks.
+    pub devices: Vec<(BlockServiceId, DiskDevice)>,
+    /// Address at which it serves metrics.
+    pub http: Option<SocketAddr>,
+    /// Where it runs, which tells it from its copies.
+    pub location: ProcessLocation,
+}
+
+impl Member {
+    /// The address of the metrics for other hosts. A server that listens on all addresses is
+    /// reached at the one that it registers.
+    fn metrics_address(&self) -> Option<String> {
+        let mut http = self.http?;
+        if http.ip().is_unspecified() {
+            if let Ok(address) = self.address.parse::<SocketAddr>() {
+                http.set_ip(address.ip());
+            }
+        }
+        Some(http.to_string())
+    }
+}
+
+/// What a process reports with every heartbeat.
+#[derive(Clone, Debug, Default)]
+pub struct Condition {
+    /// Groups that it leads.
+    pub leads: Vec<GroupId>,
+    /// Space and errors of its disks.
+    pub services: Vec<ServiceReport>,
+    /// Recent latencies of its disks.
+    pub paces: Vec<DiskPace>,
+    /// Whether it knows of damaged blocks. The collectors then ask it for them.
+    pub has_damage: bool,
+}
+
+/// Why a process is no longer announced.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AnnounceEnd {
+    /// The process stops.
+    #[error("the process stops")]
+    Stopped,
+    /// The program does not support the level of the cluster. The process has to end.
+    #[error("{}", wrong_level(.program, *.level, .install))]
+    WrongLevel {
+        /// This program.
+        program: ProgramVersion,
+        /// The level of the cluster.
+        level: FeatureLevel,
+        /// A version that supports it.
+        install: String,
+    },
+    /// The process is a copy of one that runs. It has to end.
+    #[error(transparent)]
+    Copy(#[from] CopyRefused),
+}
+
+fn wrong_level(program: &ProgramVersion, level: FeatureLevel, install: &str) -> String {
+    let ProgramVersion { version, levels } = program;
+    let finish = if level < levels.oldest {
+        " there, type `eggscli upgrade finish`, and only then install this one"
+    } else {
+        " or a newer one"
+    };
+    format!(
+        "the cluster uses feature level {level}, and this program (version {version}) supports {levels}: install \
+         version {install}{finish}"
+    )
+}
+
+/// Registers a process and reports its condition until `stop`, or until the registry refuses the
+/// program or finds a copy. Keeps the date of the process meanwhile. `condition` must not block.
+pub async fn announce(
+    registry: ClusterClient,
+    member: Member,
+    mut condition: impl FnMut() -> Condition + Send,
+    stop: CancellationToken,
+) -> AnnounceEnd {
+    let mut keeping_date = std::pin::pin!(crate::clocks::keep_date(&registry, member.node));
+    let mut announcer = Announcer::default();
+    let mut event = AnnounceEvent::Resumed;
+    let (mut complained, mut is_described) = (false, false);
+    let run = rand::random();
+    let location = member.location.clone();
+    let mut claimer = LocationClaimer::new(member.node, member.address.clone(), location);
+    let mut registered = member.clone();
+    loop {
+        let execute = async {
+            let event = match announcer.next(event) {
+                AnnounceAction::Register => {
+                    is_described = false;
+                    claimer.expire();
+                    match claimer.claim(&registry, ANNOUNCE_TIMEOUT).await? {
+                        ClaimOutcome::Acts => {}
+                        ClaimOutcome::Waits => return Ok(AnnounceEvent::Failed),
+                        ClaimOutcome::Unknown(error) => {
+                            return Ok(not_registered(member.node, &error, &mut complained));
+                        }
+                    }
+                    // The registry keeps the location only of what is registered.
+                    claimer.expire();
+                    registered = member.clone();
+                    registered
+                        .services
+                        .retain(|disk| claimer.serves(disk.service));
+                    register(&registry, &registered, &mut complained).await?
+                }
+                AnnounceAction::Heartbeat(extra) => {
+                    let mut condition = condition();
+                    condition
+                        .services
+                        .retain(|disk| claimer.serves(disk.service));
+                    condition.paces.retain(|disk| claimer.serves(disk.service));
+                    let beat = heartbeat(&registry, member.node, condition, extra).await;
+                    if beat.is_ok() && !is_described {
+                        is_described = report_metrics_address(&registry, &member).await
+                            && describe(&registry, &registered, run).await;
+                    }
+                    match beat {
+                        Ok(()) => claim_again(&registry, &mut claimer, &registered).await?,
+                        Err(_) => AnnounceEvent::Failed,
+                    }
+                }
+                AnnounceAction::Pause(pause) => {
+                    tokio::time::sleep(pause).await;
+                    AnnounceEvent::Resumed
+                }
+            };
+            Ok::<_, AnnounceEnd>(event)
+        };
+        let executed = tokio::select! {
+            biased;
+            () = stop.cancelled() => return AnnounceEnd::Stopped,
+            never = &mut keeping_date => match never {},
+            executed = execute => executed,
+        };
+        event = match executed {
+            Ok(event) => event,
+            Err(end) => return end,
+        };
+    }
+}
+
+/// Checks that the process still has its name, and has registered all disks that it may serve.
+async fn claim_again(
+    registry: &ClusterClient,
+    claimer: &mut LocationClaimer,
+    registered: &Member,
+) -> Result<AnnounceEvent, CopyRefused> {
+    let outcome = claimer.claim(registry, CLAIM_TIMEOUT).await?;
+    let is_registered = |service: BlockServiceId| {
+        let mut disks = registered.services.iter();
+        disks.any(|disk| disk.service == service)
+    };
+    if matches!(outcome, ClaimOutcome::Waits) || !claimer.granted().all(is_registered) {
+        return Ok(AnnounceEvent::Outdated);
+    }
+    Ok(AnnounceEvent::Accepted)
+}
+
+/// Reports the program and registers the process. Logs only the first failure in a row. Fails if
+/// the registry refuses the program.
+async fn register(
+    registry: &ClusterClient,
+    member: &Member,
+    complained: &mut bool,
+) -> Result<AnnounceEvent, AnnounceEnd> {
+    let node = member.node;
+    let program = program_version();
+    let report = ReportProgram {
+        node,
+        program: program.clone(),
+    };
+    let registered = match registry.registry(report, ANNOUNCE_TIMEOUT).await {
+        Ok(Admission::WrongLevel { level, version }) => {
+            return Err(AnnounceEnd::WrongLevel {
+                program,
+                level,
+                install: version,
+            });
+        }
+        Ok(Admission::Admitted) => {
+            let request = RegisterNode {
+                node,
+                address: member.address.clone(),
+                groups: member.groups.clone(),
+                services: member.services.clone(),
+            };
+            registry.registry(request, ANNOUNCE_TIMEOUT).await
+        }
+        Err(error) => Err(error),
+    };
+    let Err(error) = registered else {
+        *complained = false;
+        tracing::info!(node = %member.node, address = %member.address, "registered");
+        return Ok(AnnounceEvent::Accepted);
+    };
+    Ok(not_registered(member.node, &error, complained))
+}
+
+fn not_registered(node: NodeId, error: &GroupError, complained: &mut bool) -> AnnounceEvent {
+    if !std::mem::replace(complained, true) {
+        tracing::warn!(%node, %error, "not registered yet; trying on");
+    }
+    AnnounceEvent::Failed
+}
+
+async fn heartbeat(
+    registry: &ClusterClient,
+    node: NodeId,
+    condition: Condition,
+    extra: HeartbeatExtra,
+) -> Result<(), GroupError> {
+    let heartbeat = Heartbeat {
+        node,
+        leads: condition.leads,
+        services: condition.services,
+    };
+    registry.heartbeat(heartbeat, ANNOUNCE_TIMEOUT).await?;
+    if condition.has_damage {
+        let reported = registry.registry(ReportDamage(node), ANNOUNCE_TIMEOUT);
+        if let Err(error) = reported.await {
+            tracing::debug!(%error, "damage was not reported; the next heartbeat repeats it");
+        }
+    }
+    let disks = condition.paces;
+    if extra == HeartbeatExtra::Latencies && !disks.is_empty() {
+        // The next report replaces one that a new leader missed.
+        let reported = registry.registry(ReportLatencies { node, disks }, ANNOUNCE_TIMEOUT);
+        if let Err(error) = reported.await {
+            tracing::debug!(%error, "latencies not told");
+        }
+    }
+    Ok(())
+}
+
+/// Reports the address of the metrics. Returns false if the next heartbeat has to repeat it.
+async fn report_metrics_address(registry: &ClusterClient, member: &Member) -> bool {
+    let (node, address) = (member.node, member.metrics_address());
+    let reported = registry.registry(ReportMetricsAddress { node, address }, ANNOUNCE_TIMEOUT);
+    matches!(reported.await, Ok(()) | Err(GroupError::Refused(_)))
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::{LevelRange, ProcessRole};
+
+    use super::*;
+
+    #[test]
+    fn a_refused_program_says_what_to_install() {
+        let end = |oldest, newest| {
+            let levels = LevelRange {
+                oldest: FeatureLevel(oldest),
+                newest: FeatureLevel(newest),
+            };
+            let program = ProgramVersion {
+                version: "1.0".into(),
+                levels,
+            };
+            let (level, install) = (FeatureLevel(3), "3.0".to_owned());
+            AnnounceEnd::WrongLevel {
+                program,
+                level,
+                install,
+            }
+            .to_string()
+        };
+        let old = "the cluster uses feature level 3, and this program (version 1.0) supports levels 1 to 2: install version \
+                   3.0 or a newer one";
+        assert_eq!(end(1, 2), old);
+        assert!(end(4, 5).ends_with(
+            "install version 3.0 there, type `eggscli upgrade finish`, and only then install this one"
+        ));
+    }
+
+    #[test]
+    fn metrics_are_found_at_an_address_that_other_hosts_reach() {
+        let member = |http: Option<&str>| Member {
+            node: NodeId::new(ProcessRole::Blocks, 3),
+            address: "10.0.0.3:7003".into(),
+            groups: vec![],
+            services: vec![],
+            location: ProcessLocation::default(),
+            devices: Vec::new(),
+            http: http.map(|http| http.parse().unwrap()),
+        };
+        let told = |http| member(http).metrics_address();
+        assert_eq!(told(None), None);
+        assert_eq!(told(Some("10.0.0.4:7083")), Some("10.0.0.4:7083".into()));
+        assert_eq!(told(Some("0.0.0.0:7083")), Some("10.0.0.3:7083".into()));
+    }
+}

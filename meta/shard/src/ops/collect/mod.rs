@@ -1,0 +1,13 @@
+//! Garbage collection.
+//!
+//! An expired old version becomes an expired transient file. Destroying that file moves its blocks
+//! to the garbage, where they stay until a block service proves that it has erased them.
+
+mod advance_time;
+mod begin_collect;
+pub(crate) mod collect_snapshot;
+mod destroy_transient;
+mod drop_reference;
+mod garbage_erased;
+mod remove_directory;
+mod scrap_foreign;

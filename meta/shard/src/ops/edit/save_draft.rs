@@ -1,0 +1,58 @@
+//! Turns a transient file into a draft.
+
+use eggs_proto::Attributes;
+use eggs_proto::shard::SaveDraft;
+
+use crate::operation::{Growth, Operation, PeerRole};
+use crate::ops::write::last_content::{LastProofs, complete, growth, take, verify_last};
+use crate::prepare::PrepareContext;
+use crate::records::{CommonAttributes, FileHolders, FileLifecycle, FileRecord, InodeRecord};
+use crate::result::OpResult;
+use crate::state::{OpenTransient, ShardState, StateReader};
+
+impl Operation for SaveDraft {
+    type Decision = LastProofs;
+    const CALLER: PeerRole = PeerRole::Client;
+    const GROWTH: Growth = Growth::Grows;
+
+    fn growth(&self) -> Growth {
+        growth(&self.content.last)
+    }
+
+    fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<LastProofs> {
+        verify_last(read, context, self.content.file, &self.content.last)
+    }
+
+    fn apply(self, state: &mut ShardState<'_>, proved: LastProofs) -> OpResult<Attributes> {
+        let id = self.file;
+        let mut open = OpenTransient::open(state, id, self.cookie)?;
+        state.read().check_terms(id, &self.terms)?;
+        let content = if self.content.file == id {
+            complete(state, &mut open, self.content.last, proved)?
+        } else {
+            let new = take(state, self.content, proved)?;
+            for record in state.read().all_extents(id)? {
+                state.give_up_extent(id, &record)?;
+            }
+            open.transient.pending_extents = 0;
+            state.move_extents(new.from, (id, 0))?;
+            state.remove_inode(new.from)?;
+            new.content
+        };
+        let mut file = FileRecord {
+            attributes: CommonAttributes::published(&self.attributes, self.ctime, state.now)?,
+            content,
+            lifecycle: FileLifecycle::Transient(open.transient),
+            cache_owner: None,
+            holders: FileHolders::default(),
+            lineage: None,
+        };
+        state.renew_draft(id, &mut file, self.terms.clone())?;
+        let attributes = file.shown(id);
+        state.put_over(id, open.stored.as_ref(), &InodeRecord::File(file))?;
+        match state.obstacle(id, &self.terms)? {
+            Some(refusal) => Err(refusal.into()),
+            None => Ok(attributes),
+        }
+    }
+}

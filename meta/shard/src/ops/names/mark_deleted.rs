@@ -1,0 +1,130 @@
+//! Deletes the file of a name and adds a delete marker: a snapshot that owns nothing.
+//!
+//! The marker has the time of the removal as both of its times. So it follows the removed file in
+//! the order of creation, and the next change of the name has a later time.
+
+use eggs_proto::shard::{MarkDeleted, NewDentry, SnapshotKey};
+use eggs_proto::{Feature, InodeKind, Refusal};
+
+use crate::operation::{Growth, Operation, PeerRole};
+use crate::records::SnapshotRecord;
+use crate::result::OpResult;
+use crate::state::{NameOccupant, OpenDirectory, ShardState, SnapshotOwnership};
+
+impl Operation for MarkDeleted {
+    type Decision = ();
+    const CALLER: PeerRole = PeerRole::Client;
+    const GROWTH: Growth = Growth::Grows;
+
+    /// Markers without a file have no limit, so they must not use up the reserve.
+    fn growth(&self) -> Growth {
+        self.expected.map_or(Self::GROWTH, |_| Growth::Finishes)
+    }
+
+    fn feature(&self) -> Option<Feature> {
+        Some(Feature::VERSIONING)
+    }
+
+    fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<NewDentry> {
+        let mut dir = OpenDirectory::open_attached(state, self.dir)?;
+        let current = match dir.occupant(state, &self.name)? {
+            Some(NameOccupant::Inode(inode)) => Some(inode),
+            Some(NameOccupant::Writer) | None => None,
+        };
+        if self.expected.is_some() && self.expected != current {
+            return Err(Refusal::Changed.into());
+        }
+        let created = state.follow_name(self.dir, &self.name)?;
+        let unlinks = current.is_some_and(|inode| inode.kind() == InodeKind::File);
+        if unlinks {
+            dir.move_to_snapshot(state, &self.name, SnapshotOwnership::Owned)?;
+        }
+        let inode = state.fresh_inode(InodeKind::File);
+        let marker = SnapshotRecord {
+            owned: false,
+            kind: self.kind.into(),
+            ..state.old_version(inode, created)
+        };
+        let key = SnapshotKey {
+            hash: self.name.hash_in(self.dir),
+            name: self.name,
+            created,
+        };
+        dir.set_snapshot(state, &key, Some(marker))?;
+        if unlinks {
+            dir.close(state)?;
+        } else {
+            dir.close_untouched(state)?;
+        }
+        Ok(NewDentry { inode, created })
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use eggs_proto::InodeId;
+    use eggs_proto::shard::{MarkerKind, ShardReply, SnapshotKind};
+
+    use super::*;
+    use crate::testing::{Bench, ROOT, name};
+
+    /// Adds a marker for the name `a`, and returns its number.
+    pub(crate) fn mark(bench: &mut Bench, expected: Option<InodeId>) -> Result<InodeId, Refusal> {
+        let change = MarkDeleted {
+            dir: ROOT,
+            name: name("a"),
+            expected,
+            kind: MarkerKind::Numbered,
+        };
+        match bench.change(change)? {
+            ShardReply::Linked(NewDentry { inode, .. }) => Ok(inode),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_marker_follows_the_file_that_it_deletes() {
+        let mut bench = Bench::new();
+        let file = bench.create_file("a");
+        let marker = mark(&mut bench, Some(file)).unwrap();
+        assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
+        assert_eq!(bench.stat(marker), Err(Refusal::NotFound));
+        let snapshots = bench.snapshots(ROOT);
+        let found = snapshots.iter().map(|old| (old.inode, old.kind, old.owned));
+        let expected = [
+            (file, SnapshotKind::Version, true),
+            (marker, SnapshotKind::Marker, false),
+        ];
+        assert_eq!(found.collect::<Vec<_>>(), expected);
+        assert_eq!(snapshots[1].key.created, snapshots[1].removed);
+        assert_eq!(snapshots[1].removed, snapshots[0].removed);
+        assert_ne!(bench.create_file("a"), marker);
+    }
+
+    #[test]
+    fn a_marker_needs_no_file_unless_one_is_expected() {
+        let mut bench = Bench::new();
+        let other = bench.create_file("b");
+        assert_eq!(mark(&mut bench, Some(other)), Err(Refusal::Changed));
+        mark(&mut bench, None).unwrap();
+        let dir = bench.create_directory("a", 1);
+        assert_eq!(mark(&mut bench, Some(other)), Err(Refusal::Changed));
+        mark(&mut bench, None).unwrap();
+        assert_eq!(bench.lookup(ROOT, "a"), Ok(dir));
+        assert_eq!(bench.snapshots(ROOT).len(), 2);
+    }
+
+    #[test]
+    fn markers_keep_their_order_when_the_date_steps_back() {
+        let mut bench = Bench::new();
+        bench.date_ahead_ms = 2 * 86_400_000;
+        let mut written = vec![bench.create_file("a"), mark(&mut bench, None).unwrap()];
+        bench.date_ahead_ms = 0;
+        written.push(mark(&mut bench, None).unwrap());
+        written.push(bench.create_file("a"));
+        written.push(mark(&mut bench, None).unwrap());
+        let snapshots = bench.snapshots(ROOT);
+        assert!(snapshots.iter().map(|old| old.inode).eq(written));
+        assert!(snapshots.iter().map(|old| old.removed).is_sorted());
+    }
+}

@@ -1,0 +1,248 @@
+//! Replaces blocks that a client could not write. The old ones go to the garbage, because they may
+//! have been written after all.
+//!
+//! A block without a failure domain becomes `Missing`, as long as the extent stays readable.
+
+use std::collections::BTreeSet;
+
+use eggs_proto::shard::{PlacedBlock, ReplaceBlocks};
+use eggs_proto::{
+    BlockServiceId, BlockState, CERTIFICATE_MS, ExtentBlock, ExtentBody, ExtentProblem,
+    InvalidArgument, Refusal,
+};
+
+use super::add_extent::{name_block, place};
+use crate::ReplacementServices;
+use crate::operation::{Growth, Operation, PeerRole};
+use crate::placement::relocation::{BlockRelocation, blocks_at};
+use crate::placement::too_few;
+use crate::prepare::{PrepareContext, check_exclude, services_of};
+use crate::records::ExtentRecord;
+use crate::result::OpResult;
+use crate::state::{OpenTransient, ShardState, StateReader, block_facts};
+
+impl Operation for ReplaceBlocks {
+    type Decision = ReplacementServices;
+    const CALLER: PeerRole = PeerRole::Client;
+    const GROWTH: Growth = Growth::Finishes;
+
+    fn prepare(
+        &self,
+        read: StateReader<'_>,
+        context: &PrepareContext<'_>,
+    ) -> OpResult<ReplacementServices> {
+        check_exclude(&self.exclude)?;
+        let extent = read.extent(self.file, self.offset)?;
+        let Some(ExtentBody::Blocks {
+            class,
+            layout,
+            blocks,
+        }) = extent.map(|record| record.extent.body)
+        else {
+            return Ok(ReplacementServices::default()); // `apply` refuses
+        };
+        if self.indexes.len() > blocks.len() {
+            return Ok(ReplacementServices::default());
+        }
+        // The writer asks because writes to these services failed, so they are excluded.
+        let failed = blocks_at(&blocks, &self.indexes).map(|block| block.service);
+        let places = BlockRelocation {
+            class,
+            block_bytes: layout.block_bytes(),
+            blocks: &blocks,
+            indexes: &self.indexes,
+            exclude: self.exclude.iter().copied().chain(failed).collect(),
+        };
+        Ok(ReplacementServices {
+            seen: blocks.iter().map(|block| block.block).collect(),
+            services: places.choose(context, &services_of(read, self.file, self.offset)?),
+        })
+    }
+
+    fn apply(
+        self,
+        state: &mut ShardState<'_>,
+        replacement: ReplacementServices,
+    ) -> OpResult<Vec<PlacedBlock>> {
+        let mut file = OpenTransient::open(state, self.file, self.cookie)?;
+        let mut record = state
+            .read()
+            .extent(self.file, self.offset)?
+            .ok_or(Refusal::BadExtent(ExtentProblem::Missing))?;
+        let write_expiry = record.write_expiry;
+        let was_pending = !record.extent.is_certified();
+        let ExtentBody::Blocks { layout, blocks, .. } = &mut record.extent.body else {
+            return Err(ExtentProblem::State.into());
+        };
+        check(blocks, &self.indexes, &replacement)?;
+        let expiry = state.date.plus_ms(CERTIFICATE_MS);
+        let mut placed = Vec::new();
+        for (index, service) in self.indexes.iter().zip(&replacement.services) {
+            let Some(block) = blocks.get_mut(usize::from(*index)) else {
+                continue; // checked above
+            };
+            state.discard(block_facts(layout, block), write_expiry)?;
+            *block = name_block(state, *service, block.checksum);
+            if block.state == BlockState::Pending {
+                placed.push(place(*index, layout, block, expiry));
+            }
+        }
+        let present = blocks.iter().filter(|b| b.state != BlockState::Missing);
+        let present = present.count();
+        if present < layout.scheme.blocks_min() {
+            return Err(too_few(present, layout.scheme.blocks_min()).into());
+        }
+        if was_pending && record.extent.is_certified() {
+            let pending = &mut file.transient.pending_extents;
+            *pending = pending.saturating_sub(1);
+        }
+        state.put_extent(
+            self.file,
+            &ExtentRecord {
+                write_expiry: write_expiry.max(expiry),
+                ..record
+            },
+        )?;
+        file.close(state)?;
+        Ok(placed)
+    }
+}
+
+fn check(
+    blocks: &[ExtentBlock],
+    indexes: &[u8],
+    ReplacementServices { seen, services }: &ReplacementServices,
+) -> OpResult<()> {
+    let distinct: BTreeSet<u8> = indexes.iter().copied().collect();
+    if indexes.is_empty() || indexes.len() > blocks.len() || distinct.len() != indexes.len() {
+        return Err(InvalidArgument::List.into());
+    }
+    let pending = |index: &u8| {
+        blocks
+            .get(usize::from(*index))
+            .is_some_and(|block| block.state == BlockState::Pending)
+    };
+    if !indexes.iter().all(pending) {
+        return Err(ExtentProblem::State.into());
+    }
+    if !blocks.iter().map(|block| &block.block).eq(seen) {
+        return Err(Refusal::Locked.into()); // the leader chose for other blocks, so ask again
+    }
+    let kept = (0u8..)
+        .zip(blocks)
+        .filter(|(index, block)| block.state != BlockState::Missing && !distinct.contains(index))
+        .map(|(_, block)| block.service);
+    let all: Vec<BlockServiceId> = kept.chain(services.iter().flatten().copied()).collect();
+    if services.len() != indexes.len() || all.iter().collect::<BTreeSet<_>>().len() != all.len() {
+        return Err(InvalidArgument::Encoding.into());
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::hello::PeerRole;
+    use eggs_proto::shard::{PlacedBlock, ReplaceBlocks, ShardChange, ShardReply};
+    use eggs_proto::{Cookie, InodeId};
+
+    use super::*;
+    use crate::testing::{Answer, Bench, map_of, proof, proofs};
+
+    fn replace_change(
+        (file, cookie): (InodeId, Cookie),
+        indexes: &[u8],
+        exclude: &[BlockServiceId],
+    ) -> ShardChange {
+        ShardChange::ReplaceBlocks(ReplaceBlocks {
+            file,
+            cookie,
+            offset: 0,
+            indexes: indexes.to_vec(),
+            exclude: exclude.to_vec(),
+        })
+    }
+
+    fn placed(answer: Answer) -> Vec<PlacedBlock> {
+        match answer {
+            Ok(ShardReply::Placed(blocks)) => blocks,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn replaced_blocks_are_garbage_and_the_new_ones_are_elsewhere() {
+        let mut bench = Bench::new();
+        let file = bench.create_transient();
+        let old = bench.add_extent(file, 0).unwrap();
+        let new = placed(bench.change(replace_change(file, &[4, 1], &[])));
+        assert_eq!((new[0].index, new[1].index), (4, 1));
+        let old_services: Vec<_> = old.iter().map(|block| block.facts.service).collect();
+        for block in &new {
+            assert!(!old_services.contains(&block.facts.service));
+        }
+        let garbage: Vec<_> = bench.garbage().iter().map(|block| block.facts).collect();
+        assert_eq!(garbage, [old[1].facts, old[4].facts]);
+        let mut all = proofs(&old, 6);
+        all[4] = Some(proof(&new[0]));
+        let stale = bench.certify(file, 0, all.clone());
+        assert_eq!(stale, Err(Refusal::BadProof { index: 1 }));
+        all[1] = Some(proof(&new[1]));
+        assert_eq!(bench.certify(file, 0, all), Ok(ShardReply::Done));
+        let certified = bench.change(replace_change(file, &[4], &[]));
+        assert_eq!(certified, Err(Refusal::BadExtent(ExtentProblem::State)));
+    }
+
+    #[test]
+    fn excluded_services_are_not_chosen() {
+        let mut bench = Bench::new();
+        bench.map = map_of(8);
+        let file = bench.create_transient();
+        let old = bench.add_extent(file, 0).unwrap();
+        let held: Vec<_> = old.iter().map(|block| block.facts.service).collect();
+        let free = |service: &BlockServiceId| !held.contains(service);
+        let free: Vec<_> = (1..=8).map(BlockServiceId).filter(free).collect();
+        for (excluded, left) in [(free[0], free[1]), (free[1], free[0])] {
+            let mut bench = bench.clone();
+            let new = bench.change(replace_change(file, &[0], &[excluded]));
+            assert_eq!(placed(new)[0].facts.service, left);
+        }
+    }
+
+    #[test]
+    fn bad_lists_are_refused() {
+        let mut bench = Bench::new();
+        let file = bench.create_transient();
+        bench.add_extent(file, 0).unwrap();
+        let list = Err(Refusal::Invalid(InvalidArgument::List));
+        assert_eq!(bench.change(replace_change(file, &[], &[])), list);
+        assert_eq!(bench.change(replace_change(file, &[1, 1], &[])), list);
+        assert_eq!(bench.change(replace_change(file, &[0; 300], &[])), list);
+        let many = vec![BlockServiceId(1); 257];
+        assert_eq!(bench.change(replace_change(file, &[1], &many)), list);
+        let state = Err(Refusal::BadExtent(ExtentProblem::State));
+        assert_eq!(bench.change(replace_change(file, &[6], &[])), state);
+    }
+
+    #[test]
+    fn without_another_domain_the_block_is_missing_as_long_as_enough_remain() {
+        let mut bench = Bench::new();
+        bench.map = map_of(6);
+        let file = bench.create_transient();
+        bench.add_extent(file, 0).unwrap();
+        assert_eq!(placed(bench.change(replace_change(file, &[5], &[]))), []);
+        let refused = bench.change(replace_change(file, &[4, 3, 2], &[]));
+        assert!(matches!(refused, Err(Refusal::NoSpace { needed: 5, .. })));
+        assert_eq!(bench.garbage().len(), 1);
+    }
+
+    #[test]
+    fn a_choice_made_for_other_blocks_is_to_be_made_again() {
+        let mut bench = Bench::new();
+        let file = bench.create_transient();
+        bench.add_extent(file, 0).unwrap();
+        let late = bench.prepare(PeerRole::Client, replace_change(file, &[1], &[]));
+        bench.change(replace_change(file, &[1], &[])).unwrap();
+        let refused = bench.apply(&late.unwrap(), 999);
+        assert_eq!(refused, Err(Refusal::Locked));
+    }
+}
