@@ -1,12 +1,12 @@
 //! Starts transactions.
 
-use eggs_machine::{ApplyContext, Fault, Store, StoreRead};
+use eggs_machine::{ApplyContext, Fault, Store};
 use eggs_proto::cdc::CdcOperation;
 use eggs_proto::{InodeId, InvalidArgument, Refusal, RequestId, TransactionId};
 
 use crate::link::LinkRequest;
-use crate::outcomes::RequestRecord;
 use crate::transaction::{RenameRequest, TargetLock, Transaction, TransactionStep};
+use crate::views::recorded;
 use crate::{CdcAnswer, RUNNING_MAX, TransactionOutcome, keys, link, outcomes, rename, state};
 
 pub(crate) fn apply(
@@ -15,7 +15,7 @@ pub(crate) fn apply(
     request: RequestId,
     operation: CdcOperation,
 ) -> Result<CdcAnswer, Fault> {
-    if let Some(known) = known(store, request)? {
+    if let Some(known) = recorded(store, request)? {
         return Ok(known);
     }
     if let Some(refusal) = refusal(&operation) {
@@ -52,21 +52,12 @@ pub(crate) fn refuse(
     request: RequestId,
     refusal: Refusal,
 ) -> Result<CdcAnswer, Fault> {
-    if let Some(known) = known(store, request)? {
+    if let Some(known) = recorded(store, request)? {
         return Ok(known);
     }
     let outcome = TransactionOutcome::Refused(refusal);
     outcomes::remember_finished(store, request, &outcome, context.steady)?;
     Ok(CdcAnswer::Finished { request, outcome })
-}
-
-/// The transaction or outcome of an earlier copy of this request.
-fn known(store: &dyn StoreRead, request: RequestId) -> Result<Option<CdcAnswer>, Fault> {
-    let record = outcomes::recall(store, request)?;
-    Ok(record.map(|record| match record {
-        RequestRecord::Running(transaction) => CdcAnswer::Running(transaction),
-        RequestRecord::Finished(outcome) => CdcAnswer::Finished { request, outcome },
-    }))
 }
 
 /// Refuses requests that are wrong in any state.

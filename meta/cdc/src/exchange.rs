@@ -19,7 +19,8 @@ pub(crate) fn decide(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     rename: RenameRequest<'_>,
-    (source, target): (InodeId, Option<InodeId>),
+    source: InodeId,
+    target: Option<InodeId>,
 ) -> Result<NextAction, Fault> {
     let Some(target) = target else {
         return Ok(rollback::refuse(transaction, Refusal::NotFound));
@@ -41,46 +42,18 @@ pub(crate) fn decide(
     Ok(NextAction::To(after_start(source, target)))
 }
 
-/// The next action after the commit point; `None` if the step does not belong to an exchange.
-pub(crate) fn forward(transaction: &Transaction) -> Option<NextAction> {
-    let source = transaction.source?;
-    let TargetLock::Held(Some(target)) = transaction.target else {
-        return None;
+/// The next action after the commit point.
+pub(crate) fn advance(transaction: &Transaction) -> NextAction {
+    let (Some(source), TargetLock::Held(Some(target))) = (transaction.source, transaction.target)
+    else {
+        return rollback::next(transaction);
     };
-    match transaction.step {
-        TransactionStep::SettleMoved { .. } => Some(NextAction::To(after_source(source, target))),
-        TransactionStep::SettleBack { .. } => {
-            Some(NextAction::To(TransactionStep::SetTarget { inode: source }))
-        }
-        TransactionStep::SetTarget { .. } => {
-            Some(NextAction::To(TransactionStep::SetSource { inode: target }))
-        }
-        TransactionStep::SetSource { .. } => {
-            Some(NextAction::Finish(rollback::decided(transaction)))
-        }
-        TransactionStep::Create { .. }
-        | TransactionStep::Link { .. }
-        | TransactionStep::Abandon { .. }
-        | TransactionStep::LockSource
-        | TransactionStep::LockTarget { .. }
-        | TransactionStep::Detach { .. }
-        | TransactionStep::SettleRemoved { .. }
-        | TransactionStep::ReleaseMoved
-        | TransactionStep::ReleaseDeleted
-        | TransactionStep::Reattach { .. }
-        | TransactionStep::KeepTarget
-        | TransactionStep::KeepSource
-        | TransactionStep::Revive { .. }
-        | TransactionStep::LockVersion
-        | TransactionStep::RestoreName { .. }
-        | TransactionStep::Rebury { .. }
-        | TransactionStep::AddReference { .. }
-        | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked
-        | TransactionStep::LockPlace
-        | TransactionStep::SettleDraft(_)
-        | TransactionStep::EnterDraft => None,
-    }
+    NextAction::To(match transaction.step {
+        TransactionStep::SettleMoved { .. } => after_source(source, target),
+        TransactionStep::SettleBack { .. } => TransactionStep::SetTarget { inode: source },
+        TransactionStep::SetTarget { .. } => TransactionStep::SetSource { inode: target },
+        _set_source => return NextAction::Finish(rollback::decided(transaction)),
+    })
 }
 
 fn after_start(source: InodeId, target: InodeId) -> TransactionStep {

@@ -5,17 +5,15 @@
 //! and shards.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
 
-use eggs_machine::{Fault, Scan, ScanDirection, StoreRead, StoredNumber, Table, from_bytes};
+use eggs_machine::{Fault, StoreRead, StoredNumber, from_bytes};
 use eggs_proto::audit::{CdcAuditPage, Finding, FindingCode, RunningTransaction};
 use eggs_proto::cdc::CdcOperation;
 use eggs_proto::shard::Replace;
 use eggs_proto::{DEPTH_MAX, InodeId, LIST_ENTRIES_MAX, TransactionId};
 
 use crate::outcomes::{self, RequestRecord};
-use crate::state::ParentRecord;
-use crate::transaction::{TargetLock, Transaction, TransactionStep};
+use crate::transaction::{TargetLock, Transaction, TransactionPhase, TransactionStep};
 use crate::{keys, state};
 
 /// Checks the whole state.
@@ -37,29 +35,20 @@ pub fn audit(
     after: Option<InodeId>,
     limit: u32,
 ) -> Result<CdcAuditPage, Fault> {
-    let running = running(store)?;
+    let running = state::read_transactions(store, None, usize::MAX)?;
     let mut page = CdcAuditPage::default();
     if after.is_none() {
         check_transactions(store, &running, &mut page.findings)?;
     }
     let limit = limit.clamp(1, LIST_ENTRIES_MAX) as usize;
-    let from = after.map_or_else(Vec::new, |last| [&keys::inode(last)[..], &[0]].concat());
-    let mut found = Vec::new();
-    scan(store, keys::PARENTS, &from, |key, value| {
-        if found.len() == limit {
-            page.more = true;
-            return ControlFlow::Break(());
-        }
-        found.push((keys::parse_inode(key), value.to_vec()));
-        ControlFlow::Continue(())
-    })?;
+    let mut found = state::read_parents(store, after, limit + 1)?;
+    page.more = found.len() > limit;
+    found.truncate(limit);
     page.running = running.iter().map(|(id, t)| about(*id, t)).collect();
     // A new directory may be inside one that is being removed.
     let moving: BTreeSet<InodeId> = page.running.iter().flat_map(|t| t.inodes.clone()).collect();
     let mut known = BTreeSet::from([InodeId::ROOT]);
     for (dir, parent) in found {
-        let damaged = || Fault::Damaged("the key of a parent is not an inode id".into());
-        let (dir, ParentRecord(parent)) = (dir.ok_or_else(damaged)?, from_bytes(&parent)?);
         if !moving.contains(&dir) && !leads_to_root(store, dir, &mut known)? {
             let detail = format!("by way of {parent}");
             page.findings
@@ -88,59 +77,20 @@ fn leads_to_root(
     Ok(true)
 }
 
-fn running(store: &dyn StoreRead) -> Result<Vec<(TransactionId, Transaction)>, Fault> {
-    let mut found = Vec::new();
-    scan(store, keys::TRANSACTIONS, &[], |key, value| {
-        found.push((keys::parse_transaction(key), value.to_vec()));
-        ControlFlow::Continue(())
-    })?;
-    let damaged = || Fault::Damaged("the key of a transaction has another length".into());
-    found
-        .into_iter()
-        .map(|(id, record)| Ok((id.ok_or_else(damaged)?, from_bytes(&record)?)))
-        .collect()
-}
-
 /// The inodes that a transaction creates, moves, removes or replaces.
 fn about(transaction: TransactionId, record: &Transaction) -> RunningTransaction {
+    // Only a new directory is named by the step alone.
     let of_step = match record.step {
         TransactionStep::Create { dir }
         | TransactionStep::Link { dir }
-        | TransactionStep::Abandon { dir }
-        | TransactionStep::Detach { dir, .. }
-        | TransactionStep::SettleMoved { dir }
-        | TransactionStep::SettleRemoved { dir }
-        | TransactionStep::Reattach { dir }
-        | TransactionStep::Revive { dir }
-        | TransactionStep::RestoreName { dir }
-        | TransactionStep::Rebury { dir }
-        | TransactionStep::SettleBack { dir } => Some(dir),
-        TransactionStep::SetTarget { inode } | TransactionStep::SetSource { inode } => Some(inode),
-        TransactionStep::AddReference { file } | TransactionStep::SetLink { file } => Some(file),
-        TransactionStep::LockSource
-        | TransactionStep::LockTarget { .. }
-        | TransactionStep::ReleaseMoved
-        | TransactionStep::ReleaseDeleted
-        | TransactionStep::KeepTarget
-        | TransactionStep::KeepSource
-        | TransactionStep::KeepLinked
-        | TransactionStep::LockVersion
-        | TransactionStep::LockPlace
-        | TransactionStep::SettleDraft(_)
-        | TransactionStep::EnterDraft => None,
+        | TransactionStep::Abandon { dir } => Some(dir),
+        _other => None,
     };
     let target = match record.target {
         TargetLock::Held(inode) => inode,
         TargetLock::NotHeld => None,
     };
-    let requested = match &record.operation {
-        CdcOperation::UndeleteDirectory { inode, .. }
-        | CdcOperation::Link { file: inode, .. }
-        | CdcOperation::SetAside { file: inode, .. } => Some(*inode),
-        CdcOperation::MakeDirectory { .. }
-        | CdcOperation::RemoveDirectory { .. }
-        | CdcOperation::Rename { .. } => None,
-    };
+    let requested = record.requested_inode();
     let all = [of_step, record.source, target, record.detached, requested];
     let inodes: BTreeSet<InodeId> = all.into_iter().flatten().collect();
     RunningTransaction {
@@ -174,11 +124,10 @@ fn check_transactions(
         }
     }
     let mut kept = BTreeMap::new();
-    scan(store, keys::LEAVING, &[], |key, value| {
-        let count = from_bytes::<StoredNumber>(value);
-        kept.insert(key.to_vec(), count.unwrap_or_default().0);
-        ControlFlow::Continue(())
-    })?;
+    for (key, value) in state::read_rows(store, keys::LEAVING, &[], usize::MAX)? {
+        let count = from_bytes::<StoredNumber>(&value);
+        kept.insert(key, count.unwrap_or_default().0);
+    }
     if kept != leaving {
         let (kept, found) = (kept.len(), leaving.len());
         wrong(format!(
@@ -190,34 +139,7 @@ fn check_transactions(
 
 /// The directory from which a committed transaction has yet to remove a name.
 fn leaves(transaction: &Transaction) -> Option<InodeId> {
-    let decided = match transaction.step {
-        TransactionStep::SetTarget { .. }
-        | TransactionStep::SettleMoved { .. }
-        | TransactionStep::SettleRemoved { .. }
-        | TransactionStep::SetLink { .. }
-        | TransactionStep::ReleaseMoved
-        | TransactionStep::ReleaseDeleted => true,
-        TransactionStep::Create { .. }
-        | TransactionStep::Link { .. }
-        | TransactionStep::Abandon { .. }
-        | TransactionStep::LockSource
-        | TransactionStep::LockTarget { .. }
-        | TransactionStep::Detach { .. }
-        | TransactionStep::Reattach { .. }
-        | TransactionStep::KeepTarget
-        | TransactionStep::KeepSource
-        | TransactionStep::Revive { .. }
-        | TransactionStep::LockVersion
-        | TransactionStep::RestoreName { .. }
-        | TransactionStep::Rebury { .. }
-        | TransactionStep::SettleBack { .. }
-        | TransactionStep::SetSource { .. }
-        | TransactionStep::AddReference { .. }
-        | TransactionStep::KeepLinked
-        | TransactionStep::LockPlace
-        | TransactionStep::SettleDraft(_)
-        | TransactionStep::EnterDraft => false,
-    };
+    let decided = transaction.step.phase() == TransactionPhase::Commit;
     let source_stays = match &transaction.operation {
         CdcOperation::Rename { replace, .. } => *replace == Replace::Exchange,
         CdcOperation::Link { .. } | CdcOperation::SetAside { .. } => true,
@@ -229,21 +151,6 @@ fn leaves(transaction: &Transaction) -> Option<InodeId> {
         .source_entry()
         .filter(|_| decided && !source_stays)?;
     Some(entry.dir)
-}
-
-fn scan(
-    store: &dyn StoreRead,
-    table: Table,
-    from: &[u8],
-    mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-) -> Result<(), Fault> {
-    let scan = Scan {
-        table,
-        from,
-        until: None,
-        direction: ScanDirection::Forward,
-    };
-    store.scan(scan, &mut visit)
 }
 
 #[cfg(test)]

@@ -5,12 +5,11 @@
 //! the transaction locks it first, in the global order. It then learns that its file has other
 //! names.
 
-use eggs_machine::ApplyContext;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::{InodeId, InodeKind, Refusal};
 
 use crate::transaction::{NextAction, TargetLock, Transaction, TransactionStep, lock_order};
-use crate::{DETACH_WAIT_MS, LOCK_WAIT_MS, StepOutcome, TransactionOutcome, rollback};
+use crate::{StepOutcome, TransactionOutcome, rollback};
 
 /// The parameters of a hard link.
 #[derive(Clone, Copy)]
@@ -43,17 +42,13 @@ pub(crate) fn advance(
     transaction: &mut Transaction,
     link: LinkRequest<'_>,
     outcome: StepOutcome,
-    context: ApplyContext,
 ) -> NextAction {
     let file = link.file;
-    let waited_ms = context.steady.ms_since(transaction.began);
     match (transaction.step, outcome) {
         (
-            step @ (TransactionStep::LockSource | TransactionStep::LockTarget { .. }),
-            StepOutcome::Refused(Refusal::Locked),
-        ) if waited_ms < LOCK_WAIT_MS => NextAction::To(step),
-        (
-            TransactionStep::LockSource | TransactionStep::LockTarget { .. },
+            TransactionStep::LockSource
+            | TransactionStep::LockTarget { .. }
+            | TransactionStep::AddReference { .. },
             StepOutcome::Refused(refusal),
         ) => rollback::refuse(transaction, refusal),
         (TransactionStep::LockSource, _) => {
@@ -69,9 +64,6 @@ pub(crate) fn advance(
             transaction.target = TargetLock::Held(None);
             locked(transaction, link)
         }
-        (TransactionStep::AddReference { .. }, StepOutcome::Refused(refusal)) => {
-            reference_refused(transaction, file, refusal, context)
-        }
         (TransactionStep::AddReference { .. }, _) => {
             transaction.outcome = Some(TransactionOutcome::Done);
             NextAction::To(TransactionStep::SetLink { file })
@@ -82,7 +74,7 @@ pub(crate) fn advance(
         (TransactionStep::SetLink { .. } | TransactionStep::KeepLinked, _) => {
             NextAction::Finish(rollback::decided(transaction))
         }
-        (step, outcome) => rollback::advance(transaction, step, &outcome),
+        (_, _) => rollback::next(transaction),
     }
 }
 
@@ -95,20 +87,4 @@ fn locked(transaction: &Transaction, link: LinkRequest<'_>) -> NextAction {
     } else {
         TransactionStep::AddReference { file: link.file }
     })
-}
-
-/// The next action after the shard of the file has refused another name. The wait for a locked name
-/// is short, because its holder may wait for a name that this transaction has locked.
-pub(crate) fn reference_refused(
-    transaction: &mut Transaction,
-    file: InodeId,
-    refusal: Refusal,
-    context: ApplyContext,
-) -> NextAction {
-    let waited_ms = context.steady.ms_since(transaction.began);
-    if refusal == Refusal::Locked && waited_ms < DETACH_WAIT_MS {
-        NextAction::To(TransactionStep::AddReference { file })
-    } else {
-        rollback::refuse(transaction, refusal)
-    }
 }

@@ -5,14 +5,16 @@ use eggs_machine::{
     ApplyContext, Fault, Outcome, StateMachine, Store, StoreRead, decode_command, to_bytes,
 };
 use eggs_proto::cdc::CdcOperation;
-use eggs_proto::{Time, TransactionId, encode};
+use eggs_proto::{Refusal, Time, TransactionId, encode};
 
 use crate::link::LinkRequest;
-use crate::transaction::{NextAction, RenameRequest, Transaction};
+use crate::transaction::{
+    NextAction, RenameRequest, TargetLock, Transaction, TransactionPhase, TransactionStep,
+};
 use crate::{
-    CdcAnswer, CdcCommand, StepOutcome, StuckTransaction, TransactionOutcome, begin, keys, link,
-    make_directory, outcomes, remove_directory, rename, repair_parent, restore, set_aside, state,
-    undelete_directory,
+    CdcAnswer, CdcCommand, StepOutcome, StuckTransaction, TransactionOutcome, begin, detach, keys,
+    link, make_directory, outcomes, remove_directory, rename, repair_parent, restore, rollback,
+    set_aside, state, undelete_directory,
 };
 
 /// The coordinator's state machine. All its data is in the store.
@@ -34,9 +36,9 @@ impl StateMachine for CdcMachine {
                 transaction,
                 serial,
                 outcome,
-            } => step_done(store, context, (transaction, serial), outcome)?,
+            } => step_done(store, context, transaction, serial, outcome)?,
             CdcCommand::RepairParent { dir, known, parent } => {
-                repair_parent::apply(store, dir, known, parent)?
+                CdcAnswer::Repaired(repair_parent::apply(store, dir, known, parent)?)
             }
         };
         Ok(Outcome::Accepted(encode(&answer)))
@@ -54,7 +56,8 @@ impl StateMachine for CdcMachine {
 fn step_done(
     store: &mut dyn Store,
     context: ApplyContext,
-    (id, serial): (TransactionId, u32),
+    id: TransactionId,
+    serial: u32,
     outcome: StepOutcome,
 ) -> Result<CdcAnswer, Fault> {
     let Some(mut transaction) = state::load(store, id)? else {
@@ -63,10 +66,15 @@ fn step_done(
     if !transaction.skip_to(serial) && !planted(Bug::StaleReportApplied) {
         return Ok(CdcAnswer::Ignored);
     }
-    if transaction.step.is_decided()
+    if let TransactionPhase::Commit | TransactionPhase::Rollback = transaction.step.phase()
         && let StepOutcome::Refused(refusal) = &outcome
     {
-        let record = StuckTransaction::new(id, &transaction, refusal.clone(), context.steady);
+        let record = StuckTransaction {
+            transaction: id,
+            time: context.steady,
+            record: format!("{transaction:?}"),
+            refusal: refusal.clone(),
+        };
         store.put(keys::STUCK, &keys::stuck(id), &to_bytes(&record));
         if transaction.outcome == Some(TransactionOutcome::Done) {
             transaction.outcome = Some(TransactionOutcome::Stuck);
@@ -79,22 +87,48 @@ fn step_done(
             state::save(store, id, &transaction);
             Ok(CdcAnswer::Running(id))
         }
-        NextAction::Finish(outcome) => finish(store, context, (id, &transaction), outcome),
+        NextAction::Finish(outcome) => {
+            let request = transaction.request;
+            store.delete(keys::TRANSACTIONS, &keys::transaction(id));
+            state::count(store, keys::ENDED)?;
+            outcomes::remember_finished(store, request, &outcome, context.steady)?;
+            Ok(CdcAnswer::Finished { request, outcome })
+        }
     }
 }
 
+/// Decides the next step. Waits for locks, and rollbacks, work alike in all operations.
 fn advance(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     outcome: StepOutcome,
     context: ApplyContext,
 ) -> Result<NextAction, Fault> {
-    match transaction.operation.clone() {
-        CdcOperation::MakeDirectory { .. } => {
-            make_directory::advance(store, transaction, outcome, context)
+    match (transaction.step, &outcome) {
+        (TransactionStep::Detach { dir, leaving }, StepOutcome::Refused(refusal)) => {
+            let is_busy = *refusal == Refusal::Locked || (leaving && *refusal == Refusal::NotEmpty);
+            return Ok(match (is_busy, transaction.may_retry(context.steady)) {
+                (true, true) => NextAction::To(detach::step(store, dir)?),
+                (true, false) => rollback::refuse(transaction, Refusal::Locked),
+                (false, _) => rollback::refuse(transaction, refusal.clone()),
+            });
         }
+        (step, StepOutcome::Refused(Refusal::Locked)) if transaction.may_retry(context.steady) => {
+            return Ok(NextAction::To(step));
+        }
+        (TransactionStep::Reattach { .. }, _) => transaction.detached = None,
+        (TransactionStep::KeepTarget, _) => transaction.target = TargetLock::NotHeld,
+        (TransactionStep::KeepSource, _) => transaction.source = None,
+        (_, _) => {}
+    }
+    // A shard has no reason to refuse a step of a rollback. If it does, the rollback continues.
+    if transaction.step.phase() == TransactionPhase::Rollback {
+        return Ok(rollback::next(transaction));
+    }
+    match transaction.operation.clone() {
+        CdcOperation::MakeDirectory { .. } => make_directory::advance(store, transaction, outcome),
         CdcOperation::RemoveDirectory { entry, .. } => {
-            remove_directory::advance(store, transaction, &entry, outcome, context)
+            remove_directory::advance(store, transaction, &entry, outcome)
         }
         CdcOperation::Rename {
             source,
@@ -109,11 +143,7 @@ fn advance(
             rename::advance(store, transaction, rename, outcome, context)
         }
         CdcOperation::UndeleteDirectory { entry, inode, .. } => {
-            let relation = undelete_directory::RestoredDirectory {
-                parent: entry.dir,
-                dir: inode,
-            };
-            undelete_directory::advance(store, transaction, relation, outcome, context)
+            undelete_directory::advance(store, transaction, &entry, inode, outcome)
         }
         CdcOperation::Link {
             file,
@@ -125,21 +155,8 @@ fn advance(
                 source: &source,
                 target: &target,
             };
-            Ok(link::advance(transaction, link, outcome, context))
+            Ok(link::advance(transaction, link, outcome))
         }
-        CdcOperation::SetAside { .. } => Ok(set_aside::advance(transaction, outcome, context)),
+        CdcOperation::SetAside { .. } => Ok(set_aside::advance(transaction, outcome)),
     }
-}
-
-fn finish(
-    store: &mut dyn Store,
-    context: ApplyContext,
-    (id, transaction): (TransactionId, &Transaction),
-    outcome: TransactionOutcome,
-) -> Result<CdcAnswer, Fault> {
-    let request = transaction.request;
-    store.delete(keys::TRANSACTIONS, &keys::transaction(id));
-    state::count(store, keys::ENDED)?;
-    outcomes::remember_finished(store, request, &outcome, context.steady)?;
-    Ok(CdcAnswer::Finished { request, outcome })
 }

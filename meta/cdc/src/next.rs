@@ -1,19 +1,17 @@
 //! Derives the requests to shards from the state.
 
-use std::ops::ControlFlow;
-
-use eggs_machine::{Fault, Scan, ScanDirection, StoreRead, from_bytes};
+use eggs_machine::{Fault, StoreRead};
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
     AbandonDirectory, AddReference, CreateDirectory, DetachDirectory, DirectoryOutcome,
     LinkDirectory, LockDentry, LockPurpose, LockVersion, ReleaseAction, ReleaseDentry, Replace,
     RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory, ShardCall, ShardChange,
-    ShardRequest, SnapshotKey,
+    ShardRequest,
 };
 use eggs_proto::{InodeId, RequestId, ShardId, Time, TransactionId};
 
+use crate::state;
 use crate::transaction::{Transaction, TransactionStep};
-use crate::{DETACH_WAIT_MS, LOCK_WAIT_MS, keys, state};
 
 /// The shortest and longest pause before the next attempt for a locked name, in milliseconds.
 const LOCKED_DELAY_MS_MIN: u64 = 4;
@@ -53,7 +51,7 @@ impl NextStep {
     }
 
     /// The request id of the step. Serials stay far below 2^24, because a transaction has few steps
-    /// and repeats them for at most [`LOCK_WAIT_MS`].
+    /// and repeats them for at most [`crate::LOCK_WAIT_MS`].
     pub fn request_id(&self) -> RequestId {
         RequestId {
             client: CLIENT_TAG | u64::from(self.serial & 0xff_ffff) << 16,
@@ -74,31 +72,8 @@ pub fn pending(
     after: Option<TransactionId>,
     limit: usize,
 ) -> Result<Vec<NextStep>, Fault> {
-    let from = after.map_or([0; 8], |id| {
-        keys::transaction(TransactionId(id.0.saturating_add(1)))
-    });
-    let mut found = Vec::new();
-    let scan = Scan {
-        table: keys::TRANSACTIONS,
-        from: &from,
-        until: None,
-        direction: ScanDirection::Forward,
-    };
-    store.scan(scan, &mut |key, value| {
-        if found.len() >= limit {
-            return ControlFlow::Break(());
-        }
-        found.push((keys::parse_transaction(key), value.to_vec()));
-        ControlFlow::Continue(())
-    })?;
-    let damaged = || Fault::Damaged("the key of a transaction has another length".into());
-    found
-        .into_iter()
-        .map(|(id, record)| {
-            let id = id.ok_or_else(damaged)?;
-            step_of(id, &from_bytes(&record)?)
-        })
-        .collect()
+    let running = state::read_transactions(store, after, limit)?;
+    running.iter().map(|(id, it)| step_of(*id, it)).collect()
 }
 
 /// The current step of a transaction, or `None` if it has ended.
@@ -125,42 +100,13 @@ fn step_of(id: TransactionId, transaction: &Transaction) -> Result<NextStep, Fau
             transaction.step
         ))
     })?;
-    let patience_ms = match transaction.step {
-        TransactionStep::LockSource
-        | TransactionStep::LockTarget { .. }
-        | TransactionStep::Link { .. }
-        | TransactionStep::Revive { .. }
-        | TransactionStep::LockVersion
-        | TransactionStep::LockPlace => Some(LOCK_WAIT_MS),
-        TransactionStep::Detach { .. } | TransactionStep::AddReference { .. } => {
-            Some(DETACH_WAIT_MS)
-        }
-        TransactionStep::Create { .. }
-        | TransactionStep::Abandon { .. }
-        | TransactionStep::SetTarget { .. }
-        | TransactionStep::SettleMoved { .. }
-        | TransactionStep::SettleRemoved { .. }
-        | TransactionStep::ReleaseMoved
-        | TransactionStep::ReleaseDeleted
-        | TransactionStep::Reattach { .. }
-        | TransactionStep::KeepTarget
-        | TransactionStep::KeepSource
-        | TransactionStep::RestoreName { .. }
-        | TransactionStep::Rebury { .. }
-        | TransactionStep::SettleBack { .. }
-        | TransactionStep::SetSource { .. }
-        | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked
-        | TransactionStep::SettleDraft(_)
-        | TransactionStep::EnterDraft => None,
-    };
     Ok(NextStep {
         transaction: id,
         request: transaction.request,
         serial: transaction.serial,
         shard,
         change,
-        patient_until: patience_ms.map(|ms| transaction.began.plus_ms(ms)),
+        patient_until: transaction.retry_deadline(),
     })
 }
 
@@ -221,14 +167,7 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
             ShardChange::AbandonDirectory(AbandonDirectory { dir, transaction }),
         ),
         TransactionStep::LockSource => {
-            let expected = match &record.operation {
-                CdcOperation::Link { file, .. } => Some(*file),
-                CdcOperation::Rename { .. }
-                | CdcOperation::MakeDirectory { .. }
-                | CdcOperation::RemoveDirectory { .. }
-                | CdcOperation::UndeleteDirectory { .. }
-                | CdcOperation::SetAside { .. } => None,
-            };
+            let expected = record.requested_inode();
             let purpose = match expected.is_some() || record.linked {
                 true => LockPurpose::Link { expected },
                 false => LockPurpose::Source { expected },
@@ -284,7 +223,10 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
             ShardChange::ReviveDirectory(ReviveDirectory { dir, transaction }),
         ),
         TransactionStep::LockVersion => {
-            let RemovedDirectory { entry, key, inode } = removed_directory(record)?;
+            let CdcOperation::UndeleteDirectory { entry, key, inode } = record.operation.clone()
+            else {
+                return None;
+            };
             let change = ShardChange::LockVersion(LockVersion {
                 dir: entry.dir,
                 name: entry.name,
@@ -295,7 +237,10 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
             (entry.dir.shard(), change)
         }
         TransactionStep::RestoreName { .. } => {
-            let RemovedDirectory { entry, key, inode } = removed_directory(record)?;
+            let CdcOperation::UndeleteDirectory { entry, key, inode } = record.operation.clone()
+            else {
+                return None;
+            };
             let change = ShardChange::RestoreDentry(RestoreDentry {
                 dir: entry.dir,
                 name: entry.name,
@@ -323,44 +268,12 @@ fn change(transaction: TransactionId, record: &Transaction) -> Option<(ShardId, 
         TransactionStep::KeepLinked => release(source?, ReleaseAction::KeepLinked),
         TransactionStep::LockPlace => lock(target?, LockPurpose::SetAside),
         TransactionStep::SettleDraft(step) => {
-            let (file, place) = (draft(record)?, target?.clone());
+            let (file, place) = (record.requested_inode()?, target?.clone());
             (file.shard(), SettleAbandoned { file, place, step }.into())
         }
         TransactionStep::EnterDraft => {
-            let file = draft(record)?;
+            let file = record.requested_inode()?;
             release(target?, ReleaseAction::SetAside { file })
         }
     })
-}
-
-/// The draft that a transaction sets aside.
-const fn draft(record: &Transaction) -> Option<InodeId> {
-    match record.operation {
-        CdcOperation::SetAside { file, .. } => Some(file),
-        CdcOperation::MakeDirectory { .. }
-        | CdcOperation::RemoveDirectory { .. }
-        | CdcOperation::Rename { .. }
-        | CdcOperation::UndeleteDirectory { .. }
-        | CdcOperation::Link { .. } => None,
-    }
-}
-
-/// A removed directory that a transaction restores.
-struct RemovedDirectory {
-    entry: EntryName,
-    key: SnapshotKey,
-    inode: InodeId,
-}
-
-fn removed_directory(record: &Transaction) -> Option<RemovedDirectory> {
-    match record.operation.clone() {
-        CdcOperation::UndeleteDirectory { entry, key, inode } => {
-            Some(RemovedDirectory { entry, key, inode })
-        }
-        CdcOperation::MakeDirectory { .. }
-        | CdcOperation::RemoveDirectory { .. }
-        | CdcOperation::Rename { .. }
-        | CdcOperation::Link { .. }
-        | CdcOperation::SetAside { .. } => None,
-    }
 }

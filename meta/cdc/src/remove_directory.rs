@@ -1,21 +1,19 @@
 //! rmdir: lock the name, then bar the directory from new entries. The second step is the commit
 //! point.
 
-use eggs_machine::{ApplyContext, Fault, Store};
+use eggs_machine::{Fault, Store};
 use eggs_proto::Refusal;
 use eggs_proto::cdc::EntryName;
 
 use crate::transaction::{NextAction, Transaction, TransactionStep};
-use crate::{LOCK_WAIT_MS, StepOutcome, TransactionOutcome, detach, rollback, state};
+use crate::{StepOutcome, TransactionOutcome, detach, rollback, state};
 
 pub(crate) fn advance(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     entry: &EntryName,
     outcome: StepOutcome,
-    context: ApplyContext,
 ) -> Result<NextAction, Fault> {
-    let waited_ms = context.steady.ms_since(transaction.began);
     Ok(match (transaction.step, outcome) {
         (TransactionStep::LockSource, StepOutcome::DentryLocked(Some(dir))) => {
             transaction.source = Some(dir);
@@ -24,11 +22,6 @@ pub(crate) fn advance(
             } else {
                 rollback::refuse(transaction, Refusal::NotDirectory)
             }
-        }
-        (TransactionStep::LockSource, StepOutcome::Refused(Refusal::Locked))
-            if waited_ms < LOCK_WAIT_MS =>
-        {
-            NextAction::To(TransactionStep::LockSource)
         }
         // Only files can have several names.
         (TransactionStep::LockSource, StepOutcome::Refused(Refusal::CrossDirectory)) => {
@@ -39,9 +32,6 @@ pub(crate) fn advance(
         }
         (TransactionStep::LockSource, StepOutcome::Done | StepOutcome::DentryLocked(None)) => {
             rollback::refuse(transaction, Refusal::NotFound)
-        }
-        (TransactionStep::Detach { dir, leaving }, StepOutcome::Refused(refusal)) => {
-            detach::refused(store, transaction, (dir, leaving), refusal, context)?
         }
         (TransactionStep::Detach { dir, .. }, _) => {
             state::remove_parent(store, dir);
@@ -56,6 +46,6 @@ pub(crate) fn advance(
             state::end_removal(store, entry.dir)?;
             NextAction::Finish(rollback::decided(transaction))
         }
-        (step, outcome) => rollback::advance(transaction, step, &outcome),
+        (_, _) => rollback::next(transaction),
     })
 }

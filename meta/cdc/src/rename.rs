@@ -17,9 +17,7 @@ use crate::ancestry::{TreeRelation, relation};
 use crate::transaction::{
     NextAction, RenameRequest, TargetLock, Transaction, TransactionStep, lock_order,
 };
-use crate::{
-    LOCK_WAIT_MS, StepOutcome, TransactionOutcome, detach, exchange, link, rollback, state,
-};
+use crate::{StepOutcome, TransactionOutcome, detach, exchange, rollback, state};
 
 /// The first step.
 pub(crate) fn first(rename: RenameRequest<'_>) -> TransactionStep {
@@ -39,12 +37,7 @@ pub(crate) fn advance(
     outcome: StepOutcome,
     context: ApplyContext,
 ) -> Result<NextAction, Fault> {
-    let waited_ms = context.steady.ms_since(transaction.began);
     match (transaction.step, outcome) {
-        (
-            step @ (TransactionStep::LockSource | TransactionStep::LockTarget { .. }),
-            StepOutcome::Refused(Refusal::Locked),
-        ) if waited_ms < LOCK_WAIT_MS => Ok(NextAction::To(step)),
         // The file has other names. The new name becomes one of them, and then the old one is
         // removed.
         (TransactionStep::LockSource, StepOutcome::Refused(Refusal::CrossDirectory))
@@ -57,7 +50,7 @@ pub(crate) fn advance(
             source_answered(store, transaction, rename, outcome)
         }
         (TransactionStep::LockTarget { guess }, StepOutcome::Refused(refusal)) => {
-            Ok(target_refused(transaction, refusal, (guess, waited_ms)))
+            Ok(target_refused(transaction, refusal, guess, context))
         }
         (TransactionStep::LockTarget { .. }, outcome) => {
             let inode = match outcome {
@@ -66,12 +59,9 @@ pub(crate) fn advance(
             };
             transaction.target = TargetLock::Held(inode);
             match transaction.source {
-                Some(source) => check(store, transaction, rename, (source, inode)),
+                Some(source) => check(store, transaction, rename, source, inode),
                 None => Ok(NextAction::To(TransactionStep::LockSource)),
             }
-        }
-        (TransactionStep::Detach { dir, leaving }, StepOutcome::Refused(refusal)) => {
-            detach::refused(store, transaction, (dir, leaving), refusal, context)
         }
         (TransactionStep::Detach { dir, .. }, _) => {
             transaction.detached = Some(dir);
@@ -80,8 +70,8 @@ pub(crate) fn advance(
                 None => Ok(rollback::refuse(transaction, Refusal::Changed)), // cannot happen: the source is locked
             }
         }
-        (TransactionStep::AddReference { file }, StepOutcome::Refused(refusal)) => {
-            Ok(link::reference_refused(transaction, file, refusal, context))
+        (TransactionStep::AddReference { .. }, StepOutcome::Refused(refusal)) => {
+            Ok(rollback::refuse(transaction, refusal))
         }
         (TransactionStep::AddReference { file }, _) => {
             state::add_removal(store, rename.source.dir)?;
@@ -93,13 +83,20 @@ pub(crate) fn advance(
             state::end_removal(store, rename.source.dir)?;
             Ok(NextAction::Finish(rollback::decided(transaction)))
         }
-        (step, outcome) => {
-            let exchanged = match rename.replace {
-                Replace::Exchange => exchange::forward(transaction),
-                Replace::Never | Replace::Files => None,
-            };
-            Ok(exchanged.unwrap_or_else(|| forward(transaction, step, &outcome)))
+        (_, _) if rename.replace == Replace::Exchange => Ok(exchange::advance(transaction)),
+        // A moved directory gets its new parent while its names are locked. Once the new name is
+        // free, other transactions may move or remove the directory.
+        (TransactionStep::SettleMoved { dir }, _) => {
+            Ok(NextAction::To(TransactionStep::SetTarget { inode: dir }))
         }
+        (TransactionStep::SetTarget { .. }, _) => Ok(NextAction::To(match transaction.detached {
+            Some(dir) => TransactionStep::SettleRemoved { dir },
+            None => TransactionStep::ReleaseMoved,
+        })),
+        (TransactionStep::SettleRemoved { .. }, _) => {
+            Ok(NextAction::To(TransactionStep::ReleaseMoved))
+        }
+        (_, _) => Ok(rollback::next(transaction)),
     }
 }
 
@@ -125,7 +122,7 @@ fn source_answered(
         return Ok(rollback::give_up(transaction, outcome));
     }
     match transaction.target {
-        TargetLock::Held(target) => check(store, transaction, rename, (source, target)),
+        TargetLock::Held(target) => check(store, transaction, rename, source, target),
         TargetLock::NotHeld => Ok(NextAction::To(TransactionStep::LockTarget {
             guess: source.kind(),
         })),
@@ -138,14 +135,15 @@ fn source_answered(
 fn target_refused(
     transaction: &mut Transaction,
     refusal: Refusal,
-    (guess, waited_ms): (InodeKind, u64),
+    guess: InodeKind,
+    context: ApplyContext,
 ) -> NextAction {
     let guess = match (&refusal, guess) {
         (Refusal::IsDirectory, InodeKind::File | InodeKind::Symlink) => InodeKind::Directory,
         (Refusal::NotDirectory, InodeKind::Directory) => InodeKind::File,
         (_, _) => return rollback::refuse(transaction, refusal),
     };
-    if waited_ms < LOCK_WAIT_MS {
+    if transaction.may_retry(context.steady) {
         NextAction::To(TransactionStep::LockTarget { guess })
     } else {
         rollback::refuse(transaction, Refusal::Locked)
@@ -157,14 +155,15 @@ fn check(
     store: &mut dyn Store,
     transaction: &mut Transaction,
     rename: RenameRequest<'_>,
-    (source, target): (InodeId, Option<InodeId>),
+    source: InodeId,
+    target: Option<InodeId>,
 ) -> Result<NextAction, Fault> {
     if target == Some(source) && rename.replace != Replace::Never {
         // Both names refer to the same file.
         return Ok(rollback::give_up(transaction, TransactionOutcome::Done));
     }
     if rename.replace == Replace::Exchange {
-        return exchange::decide(store, transaction, rename, (source, target));
+        return exchange::decide(store, transaction, rename, source, target);
     }
     if target.is_some() && rename.replace == Replace::Never {
         return Ok(rollback::refuse(transaction, Refusal::Exists));
@@ -235,48 +234,4 @@ fn loop_refusal(
         TreeRelation::Outside => None,
         TreeRelation::Inside | TreeRelation::TooDeep => Some(Refusal::Loop),
     })
-}
-
-/// The steps after the commit point. A moved directory gets its new parent while its names are
-/// locked. Once the new name is free, other transactions may move or remove the directory.
-fn forward(
-    transaction: &mut Transaction,
-    step: TransactionStep,
-    outcome: &StepOutcome,
-) -> NextAction {
-    match step {
-        TransactionStep::SettleMoved { dir } => {
-            NextAction::To(TransactionStep::SetTarget { inode: dir })
-        }
-        TransactionStep::SetTarget { .. } => {
-            let removed = transaction
-                .detached
-                .map(|dir| TransactionStep::SettleRemoved { dir });
-            NextAction::To(removed.unwrap_or(TransactionStep::ReleaseMoved))
-        }
-        TransactionStep::SettleRemoved { .. } => NextAction::To(TransactionStep::ReleaseMoved),
-        TransactionStep::Create { .. }
-        | TransactionStep::Link { .. }
-        | TransactionStep::Abandon { .. }
-        | TransactionStep::LockSource
-        | TransactionStep::LockTarget { .. }
-        | TransactionStep::Detach { .. }
-        | TransactionStep::ReleaseMoved
-        | TransactionStep::ReleaseDeleted
-        | TransactionStep::Reattach { .. }
-        | TransactionStep::KeepTarget
-        | TransactionStep::KeepSource
-        | TransactionStep::Revive { .. }
-        | TransactionStep::LockVersion
-        | TransactionStep::RestoreName { .. }
-        | TransactionStep::Rebury { .. }
-        | TransactionStep::SettleBack { .. }
-        | TransactionStep::SetSource { .. }
-        | TransactionStep::AddReference { .. }
-        | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked
-        | TransactionStep::LockPlace
-        | TransactionStep::SettleDraft(_)
-        | TransactionStep::EnterDraft => rollback::advance(transaction, step, outcome),
-    }
 }

@@ -5,18 +5,9 @@ use eggs_machine::{Fault, Store};
 use eggs_proto::{InodeId, InvalidArgument, Refusal};
 
 use crate::ancestry::{TreeRelation, relation};
-use crate::{CdcAnswer, state};
+use crate::state;
 
 pub(crate) fn apply(
-    store: &mut dyn Store,
-    dir: InodeId,
-    known: Option<InodeId>,
-    parent: Option<InodeId>,
-) -> Result<CdcAnswer, Fault> {
-    Ok(CdcAnswer::Repaired(set(store, dir, known, parent)?))
-}
-
-fn set(
     store: &mut dyn Store,
     dir: InodeId,
     known: Option<InodeId>,

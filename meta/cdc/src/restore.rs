@@ -3,31 +3,15 @@
 //! Client caches may know directories that were created after the backup. So their numbers are
 //! skipped.
 
-use std::ops::ControlFlow;
-
-use eggs_machine::{
-    Fault, IdSpace, Scan, ScanDirection, Store, StoreRead, StoredNumber, skipped_id, to_bytes,
-};
+use eggs_machine::{Fault, IdSpace, Store, StoreRead, StoredNumber, skipped_id, to_bytes};
 use eggs_proto::Time;
 
 use crate::{keys, state};
 
 /// Returns true if there is no directory besides root, and no transaction.
 pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
-    let mut found = false;
-    for table in [keys::TRANSACTIONS, keys::PARENTS] {
-        let scan = Scan {
-            table,
-            from: &[],
-            until: None,
-            direction: ScanDirection::Forward,
-        };
-        store.scan(scan, &mut |_, _| {
-            found = true;
-            ControlFlow::Break(())
-        })?;
-    }
-    Ok(!found)
+    let has_none = |table| state::read_rows(store, table, &[], 1).map(|rows| rows.is_empty());
+    Ok(has_none(keys::TRANSACTIONS)? && has_none(keys::PARENTS)?)
 }
 
 /// Skips the numbers that a lost state may have given to directories and transactions.

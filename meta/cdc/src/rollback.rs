@@ -3,8 +3,8 @@
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::Refusal;
 
+use crate::TransactionOutcome;
 use crate::transaction::{NextAction, TargetLock, Transaction, TransactionStep};
-use crate::{StepOutcome, TransactionOutcome};
 
 /// Rolls a transaction back and ends it with a refusal.
 pub(crate) fn refuse(transaction: &mut Transaction, refusal: Refusal) -> NextAction {
@@ -17,45 +17,8 @@ pub(crate) fn give_up(transaction: &mut Transaction, outcome: TransactionOutcome
     next(transaction)
 }
 
-/// The next action after a rollback step. A shard has no reason to refuse one. If it does, the
-/// rollback still continues.
-pub(crate) fn advance(
-    transaction: &mut Transaction,
-    step: TransactionStep,
-    _: &StepOutcome,
-) -> NextAction {
-    match step {
-        TransactionStep::Reattach { .. } => transaction.detached = None,
-        TransactionStep::KeepTarget => transaction.target = TargetLock::NotHeld,
-        TransactionStep::KeepSource => transaction.source = None,
-        TransactionStep::Create { .. }
-        | TransactionStep::Link { .. }
-        | TransactionStep::Abandon { .. }
-        | TransactionStep::LockSource
-        | TransactionStep::LockTarget { .. }
-        | TransactionStep::Detach { .. }
-        | TransactionStep::SetTarget { .. }
-        | TransactionStep::SettleMoved { .. }
-        | TransactionStep::SettleRemoved { .. }
-        | TransactionStep::ReleaseMoved
-        | TransactionStep::ReleaseDeleted
-        | TransactionStep::Revive { .. }
-        | TransactionStep::LockVersion
-        | TransactionStep::RestoreName { .. }
-        | TransactionStep::Rebury { .. }
-        | TransactionStep::SettleBack { .. }
-        | TransactionStep::SetSource { .. }
-        | TransactionStep::AddReference { .. }
-        | TransactionStep::SetLink { .. }
-        | TransactionStep::KeepLinked
-        | TransactionStep::LockPlace
-        | TransactionStep::SettleDraft(_)
-        | TransactionStep::EnterDraft => {}
-    }
-    next(transaction)
-}
-
-fn next(transaction: &Transaction) -> NextAction {
+/// Releases the latest lock or bar, or ends a transaction that holds none.
+pub(crate) fn next(transaction: &Transaction) -> NextAction {
     if let Some(dir) = transaction.detached {
         return NextAction::To(TransactionStep::Reattach { dir });
     }

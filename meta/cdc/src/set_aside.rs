@@ -6,24 +6,15 @@
 //! and only the first one passes the check. The check is a step of its own because an adoption has
 //! to succeed when it is repeated. The lock also keeps the directory from being removed.
 
-use eggs_machine::ApplyContext;
 use eggs_proto::Refusal;
 use eggs_proto::shard::AbandonedStep::{Adopt, Check, Expire};
 
 use crate::transaction::{NextAction, TargetLock, Transaction, TransactionStep};
-use crate::{LOCK_WAIT_MS, StepOutcome, TransactionOutcome, rollback};
+use crate::{StepOutcome, TransactionOutcome, rollback};
 
-pub(crate) fn advance(
-    transaction: &mut Transaction,
-    outcome: StepOutcome,
-    context: ApplyContext,
-) -> NextAction {
+pub(crate) fn advance(transaction: &mut Transaction, outcome: StepOutcome) -> NextAction {
     use TransactionStep::{EnterDraft, LockPlace, SettleDraft};
-    let waited_ms = context.steady.ms_since(transaction.began);
     match (transaction.step, outcome) {
-        (LockPlace, StepOutcome::Refused(Refusal::Locked)) if waited_ms < LOCK_WAIT_MS => {
-            NextAction::To(LockPlace)
-        }
         (LockPlace, StepOutcome::Refused(Refusal::NotFound)) => NextAction::To(SettleDraft(Expire)),
         // The draft stays, and the collector asks again.
         (LockPlace, StepOutcome::Refused(refusal)) => rollback::refuse(transaction, refusal),
@@ -42,6 +33,6 @@ pub(crate) fn advance(
         }
         (SettleDraft(Expire), _) => NextAction::Finish(TransactionOutcome::Done),
         (EnterDraft, _) => NextAction::Finish(rollback::decided(transaction)),
-        (step, outcome) => rollback::advance(transaction, step, &outcome),
+        (_, _) => rollback::next(transaction),
     }
 }

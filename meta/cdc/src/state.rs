@@ -1,6 +1,10 @@
 //! Typed access to the tables.
 
-use eggs_machine::{Fault, Store, StoreRead, Stored, StoredNumber, Table, from_bytes, to_bytes};
+use std::ops::ControlFlow;
+
+use eggs_machine::{
+    Fault, Scan, ScanDirection, Store, StoreRead, Stored, StoredNumber, Table, from_bytes, to_bytes,
+};
 use eggs_proto::{InodeId, InodeKind, ShardId, TransactionId};
 use serde::{Deserialize, Serialize};
 
@@ -101,6 +105,65 @@ pub(crate) fn new_directory(store: &mut dyn Store) -> Result<InodeId, Fault> {
 fn directory_id(number: u64) -> InodeId {
     let shard = (number % 256 * 167 % 256).to_be_bytes()[7];
     InodeId::new(InodeKind::Directory, ShardId(shard), number)
+}
+
+/// The key and the value of a row.
+type TableRow = (Vec<u8>, Vec<u8>);
+
+/// Reads at most `limit` rows of a table, from the key `from` on.
+pub(crate) fn read_rows(
+    store: &dyn StoreRead,
+    table: Table,
+    from: &[u8],
+    limit: usize,
+) -> Result<Vec<TableRow>, Fault> {
+    let mut rows = Vec::new();
+    let scan = Scan {
+        table,
+        from,
+        until: None,
+        direction: ScanDirection::Forward,
+    };
+    store.scan(scan, &mut |key, value| {
+        if rows.len() == limit {
+            return ControlFlow::Break(());
+        }
+        rows.push((key.to_vec(), value.to_vec()));
+        ControlFlow::Continue(())
+    })?;
+    Ok(rows)
+}
+
+/// Reads the oldest running transactions after `after`.
+pub(crate) fn read_transactions(
+    store: &dyn StoreRead,
+    after: Option<TransactionId>,
+    limit: usize,
+) -> Result<Vec<(TransactionId, Transaction)>, Fault> {
+    let first = TransactionId(after.map_or(0, |id| id.0.saturating_add(1)));
+    let rows = read_rows(store, keys::TRANSACTIONS, &keys::transaction(first), limit)?;
+    let damaged = || Fault::Damaged("the key of a transaction has the wrong length".into());
+    let parse = |(key, value): TableRow| {
+        let id = keys::parse_transaction(&key).ok_or_else(damaged)?;
+        Ok((id, from_bytes(&value)?))
+    };
+    rows.into_iter().map(parse).collect()
+}
+
+/// Reads the directories after `after`, each with its parent.
+pub(crate) fn read_parents(
+    store: &dyn StoreRead,
+    after: Option<InodeId>,
+    limit: usize,
+) -> Result<Vec<(InodeId, InodeId)>, Fault> {
+    let from = after.map_or_else(Vec::new, |last| [&keys::inode(last)[..], &[0]].concat());
+    let rows = read_rows(store, keys::PARENTS, &from, limit)?;
+    let damaged = || Fault::Damaged("the key of a parent is not an inode id".into());
+    let parse = |(key, value): TableRow| {
+        let ParentRecord(parent) = from_bytes(&value)?;
+        Ok((keys::parse_inode(&key).ok_or_else(damaged)?, parent))
+    };
+    rows.into_iter().map(parse).collect()
 }
 
 #[cfg(test)]

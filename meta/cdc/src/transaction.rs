@@ -6,7 +6,7 @@ use eggs_proto::shard::{AbandonedStep, Replace};
 use eggs_proto::{InodeId, InodeKind, NameHash, RequestId, Time};
 use serde::{Deserialize, Serialize};
 
-use crate::TransactionOutcome;
+use crate::{DETACH_WAIT_MS, LOCK_WAIT_MS, TransactionOutcome};
 
 /// A running transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,6 +136,30 @@ impl Transaction {
         self.serial == serial
     }
 
+    /// The steady time until which the current step is repeated if it meets a lock.
+    pub fn retry_deadline(&self) -> Option<Time> {
+        match self.step.phase() {
+            TransactionPhase::Prepare { wait_ms } => wait_ms.map(|ms| self.began.plus_ms(ms)),
+            TransactionPhase::Commit | TransactionPhase::Rollback => None,
+        }
+    }
+
+    pub fn may_retry(&self, steady: Time) -> bool {
+        self.retry_deadline().is_some_and(|end| steady < end)
+    }
+
+    /// The inode that the request itself names, if any.
+    pub const fn requested_inode(&self) -> Option<InodeId> {
+        match self.operation {
+            CdcOperation::UndeleteDirectory { inode, .. }
+            | CdcOperation::Link { file: inode, .. }
+            | CdcOperation::SetAside { file: inode, .. } => Some(inode),
+            CdcOperation::MakeDirectory { .. }
+            | CdcOperation::RemoveDirectory { .. }
+            | CdcOperation::Rename { .. } => None,
+        }
+    }
+
     /// The name that the file or directory has so far, if any.
     pub fn source_entry(&self) -> Option<&EntryName> {
         match &self.operation {
@@ -159,37 +183,48 @@ impl Transaction {
     }
 }
 
+/// The part of a transaction that a step belongs to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TransactionPhase {
+    /// The outcome is open. With `wait_ms`, a step that meets a lock is repeated until the
+    /// transaction is that old.
+    Prepare { wait_ms: Option<u64> },
+    /// The step carries out a committed transaction.
+    Commit,
+    /// The step undoes an earlier one.
+    Rollback,
+}
+
 impl TransactionStep {
-    /// Returns true if the outcome is decided and this step only carries it out.
-    pub const fn is_decided(self) -> bool {
-        match self {
-            Self::Create { .. }
-            | Self::Link { .. }
+    pub const fn phase(self) -> TransactionPhase {
+        let wait_ms = match self {
+            Self::Create { .. } | Self::SettleDraft(_) => None,
+            Self::Link { .. }
             | Self::LockSource
             | Self::LockTarget { .. }
-            | Self::Detach { .. }
             | Self::Revive { .. }
             | Self::LockVersion
-            | Self::AddReference { .. }
-            | Self::LockPlace
-            | Self::SettleDraft(_) => false,
-            Self::Abandon { .. }
-            | Self::SetTarget { .. }
+            | Self::LockPlace => Some(LOCK_WAIT_MS),
+            // These wait outside the global order of locks, so the holder may be waiting for us.
+            Self::Detach { .. } | Self::AddReference { .. } => Some(DETACH_WAIT_MS),
+            Self::SetTarget { .. }
             | Self::SettleMoved { .. }
             | Self::SettleRemoved { .. }
             | Self::ReleaseMoved
             | Self::ReleaseDeleted
-            | Self::Reattach { .. }
-            | Self::KeepTarget
-            | Self::KeepSource
             | Self::RestoreName { .. }
-            | Self::Rebury { .. }
             | Self::SettleBack { .. }
             | Self::SetSource { .. }
             | Self::SetLink { .. }
             | Self::KeepLinked
-            | Self::EnterDraft => true,
-        }
+            | Self::EnterDraft => return TransactionPhase::Commit,
+            Self::Abandon { .. }
+            | Self::Reattach { .. }
+            | Self::KeepTarget
+            | Self::KeepSource
+            | Self::Rebury { .. } => return TransactionPhase::Rollback,
+        };
+        TransactionPhase::Prepare { wait_ms }
     }
 }
 

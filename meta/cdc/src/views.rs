@@ -1,15 +1,11 @@
 //! Read access to the coordinator's state, except for pending steps.
 
-use std::ops::ControlFlow;
-
-use eggs_machine::{Fault, Scan, ScanDirection, StoreRead, Stored, Table, from_bytes};
+use eggs_machine::{Fault, StoreRead, Stored, from_bytes};
 use eggs_proto::cdc::CdcStatus;
 use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Refusal, RequestId, Time, TransactionId};
 use serde::{Deserialize, Serialize};
 
 use crate::outcomes::{self, RequestRecord};
-use crate::state::ParentRecord;
-use crate::transaction::Transaction;
 use crate::{CdcAnswer, keys, state};
 
 /// A committed transaction with a step that a shard refused. This is a bug; the record helps to
@@ -30,35 +26,14 @@ impl Stored for StuckTransaction {
     const WHAT: &'static str = "cdc_stuck";
 }
 
-impl StuckTransaction {
-    pub(crate) fn new(
-        transaction: TransactionId,
-        record: &Transaction,
-        refusal: Refusal,
-        time: Time,
-    ) -> Self {
-        Self {
-            transaction,
-            time,
-            record: format!("{record:?}"),
-            refusal,
-        }
-    }
-}
-
 /// Returns the running transactions.
 pub fn status(store: &dyn StoreRead) -> Result<CdcStatus, Fault> {
-    let mut running = Vec::new();
-    visit(store, keys::TRANSACTIONS, |key, _| {
-        running.extend(keys::parse_transaction(key));
-        if running.len() < LIST_ENTRIES_MAX as usize {
-            ControlFlow::Continue(())
-        } else {
-            ControlFlow::Break(())
-        }
-    })?;
+    let rows = state::read_rows(store, keys::TRANSACTIONS, &[], LIST_ENTRIES_MAX as usize)?;
+    let running = rows
+        .iter()
+        .flat_map(|(key, _)| keys::parse_transaction(key));
     Ok(CdcStatus {
-        running,
+        running: running.collect(),
         finished: state::counter(store, keys::ENDED)?,
     })
 }
@@ -75,12 +50,9 @@ pub fn recorded(store: &dyn StoreRead, request: RequestId) -> Result<Option<CdcA
 
 /// The last 1024 stuck transactions.
 pub fn stuck(store: &dyn StoreRead) -> Result<Vec<StuckTransaction>, Fault> {
-    let mut found = Vec::new();
-    visit(store, keys::STUCK, |_, value| {
-        found.extend(from_bytes::<StuckTransaction>(value)); // skips damaged records, because this is only for people
-        ControlFlow::Continue(())
-    })?;
-    Ok(found)
+    let rows = state::read_rows(store, keys::STUCK, &[], usize::MAX)?;
+    // Skips damaged records, because the list only helps with debugging.
+    Ok(rows.iter().flat_map(|row| from_bytes(&row.1)).collect())
 }
 
 /// The parent of a directory. `None` for root and for directories without a name.
@@ -90,28 +62,7 @@ pub fn parent_of(store: &dyn StoreRead, dir: InodeId) -> Result<Option<InodeId>,
 
 /// All directories with their parents, except root. Checks use it.
 pub fn parents(store: &dyn StoreRead) -> Result<Vec<(InodeId, InodeId)>, Fault> {
-    let mut found = Vec::new();
-    visit(store, keys::PARENTS, |key, value| {
-        found.extend(
-            keys::parse_inode(key).zip(from_bytes::<ParentRecord>(value).ok().map(|p| p.0)),
-        );
-        ControlFlow::Continue(())
-    })?;
-    Ok(found)
-}
-
-fn visit(
-    store: &dyn StoreRead,
-    table: Table,
-    mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
-) -> Result<(), Fault> {
-    let scan = Scan {
-        table,
-        from: &[],
-        until: None,
-        direction: ScanDirection::Forward,
-    };
-    store.scan(scan, &mut visit)
+    state::read_parents(store, None, usize::MAX)
 }
 
 #[cfg(test)]
