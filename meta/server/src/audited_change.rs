@@ -10,7 +10,7 @@ use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
     CommitContent, ContentChange, DraftFate, DraftTerms, PublishTarget, ShardChange as C,
 };
-use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId};
+use eggs_proto::{CallError, CallResult, InodeId, Name, RequestId, server_change, transient_write};
 use eggs_rpc::Peer;
 use serde_json::json;
 
@@ -97,53 +97,12 @@ impl AuditedChange {
             C::RemoveXattr(change) => of_inode("removexattr", change.inode),
             C::SetPolicy(change) => of_inode("setpolicy", change.dir),
             C::ClearPolicy(change) => of_inode("clearpolicy", change.dir),
-            C::CreateTransient(_)
-            | C::CreateWithExtent(_)
-            | C::Reserve(_)
+            transient_write!()
+            | server_change!()
             | C::ReserveName(_)
-            | C::ShareExtents(_)
-            | C::AddInline(_)
-            | C::AddHole(_)
-            | C::AddExtent(_)
-            | C::ReplaceBlocks(_)
-            | C::CertifyExtent(_)
-            | C::KeepAlive(_)
-            | C::Scrap(_)
-            | C::DestroyTransient(_)
-            | C::CollectSnapshot(_)
-            | C::ScrapForeign(_)
-            | C::RemoveDirectory(_)
-            | C::GarbageErased(_)
-            | C::CreateDirectory(_)
-            | C::AbandonDirectory(_)
-            | C::LinkDirectory(_)
-            | C::LockDentry(_)
-            | C::ReleaseDentry(_)
-            | C::DetachDirectory(_)
-            | C::SettleDirectory(_)
-            | C::ReviveDirectory(_)
-            | C::LockVersion(_)
-            | C::RestoreDentry(_)
-            | C::Repair(_)
-            | C::ReportTrees(_)
-            | C::SettleTrees(_)
-            | C::WatchFiles(_)
-            | C::AllowLongLeases(_)
-            | C::SettleAbandoned(_)
-            | C::AdvanceTime(_)
-            | C::BeginHeal(_)
-            | C::FinishHeal(_)
-            | C::AddReference(_)
-            | C::DropReference(_)
-            | C::ReportReferences(_)
-            | C::AssignToHdd(_)
-            | C::RelinkExtent(_)
-            | C::DiscardUnnamed(_)
-            | C::MarkBlocks(_)
-            | C::ConvertExtent(_)
             | C::SetLocks(_)
-            | C::Commit(CommitContent { draft: Some(_), .. })
-            | C::SettleReferences(_) => None,
+            | C::CollectSnapshot(_)
+            | C::Commit(CommitContent { draft: Some(_), .. }) => None,
         }
     }
 

@@ -16,7 +16,7 @@ use crate::{LeaderDecision, ShardCommand};
 
 /// The directory that must not be lent to another client while this change is applied.
 pub(crate) fn excluded_by(change: &C) -> Option<InodeId> {
-    match (change, Touched::by(change)) {
+    match (change, change.footprint().touched) {
         (C::ReserveName(reserve), _) => Some(reserve.dir),
         // These finish what has begun before the loan. A batch checks its loan itself.
         (

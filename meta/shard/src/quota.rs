@@ -7,10 +7,12 @@
 
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::shard::{
-    AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, DiscardVersion, DraftTerms,
-    LastContent, Publish, PublishTarget, Replace, ShardChange as C, UndeleteFile,
+    AddName, CommitContent, ContentChange, CreateSymlink, DiscardVersion, DraftTerms, LastContent,
+    PublishTarget, Replace, ShardChange as C,
 };
-use eggs_proto::{InodeId, LOAN_CHANGES_MAX, Name, QuotaCharge, ShardId};
+use eggs_proto::{
+    InodeId, LOAN_CHANGES_MAX, Name, QuotaCharge, ShardId, server_change, transient_write,
+};
 
 use crate::records::InodeRecord;
 use crate::result::split;
@@ -27,24 +29,13 @@ pub fn quota_charge(
 ) -> Result<Option<(InodeId, QuotaCharge)>, Fault> {
     let read = StateReader::new(shard, store);
     let (dir, bytes, replaced) = match change {
-        C::CreateFile(CreateFile {
-            dir,
-            name,
-            replace,
-            content,
-            ..
-        }) => {
-            let replaced = read.replaced(*dir, name, *replace)?;
-            (*dir, content.len() as u128, replaced)
+        C::CreateFile(new) => {
+            let replaced = read.replaced(new.dir, &new.name, new.replace)?;
+            (new.dir, new.content.len() as u128, replaced)
         }
-        C::Publish(Publish {
-            file,
-            content,
-            target,
-            ..
-        }) => {
-            let bytes = read.completed_bytes(*file, content)?;
-            match target {
+        C::Publish(publish) => {
+            let bytes = read.completed_bytes(publish.file, &publish.content)?;
+            match &publish.target {
                 PublishTarget::Name { dir, name, replace } => {
                     (*dir, bytes, read.replaced(*dir, name, *replace)?)
                 }
@@ -71,78 +62,30 @@ pub fn quota_charge(
         }
         C::Symlink(CreateSymlink { dir, .. }) => (*dir, 0, None),
         C::AddName(AddName { dir, file, .. }) => (*dir, read.charged_bytes(*file)?, None),
-        C::Undelete(UndeleteFile {
-            dir,
-            inode,
-            name,
-            replace,
-            ..
-        }) => {
-            let replaced = read.replaced(*dir, name, *replace)?;
-            (*dir, read.charged_bytes(*inode)?, replaced)
+        C::Undelete(old) => {
+            let replaced = read.replaced(old.dir, &old.name, old.replace)?;
+            (old.dir, read.charged_bytes(old.inode)?, replaced)
         }
         C::DiscardVersion(discard) => match read.uncovered(discard)? {
             Some(change) => change,
             None => return Ok(None),
         },
-        C::CreateTransient(_)
-        | C::CreateWithExtent(_)
-        | C::Reserve(_)
+        transient_write!()
+        | server_change!()
         | C::ReserveName(_)
-        | C::AddInline(_)
-        | C::AddHole(_)
-        | C::AddExtent(_)
-        | C::ShareExtents(_)
-        | C::ReplaceBlocks(_)
-        | C::CertifyExtent(_)
-        | C::KeepAlive(_)
-        | C::Scrap(_)
-        | C::DestroyTransient(_)
+        | C::SetLocks(_)
+        | C::RenewDraft(_)
+        | C::EndDraft(_)
         | C::Unlink(_)
         | C::MarkDeleted(_)
         | C::Rename(_)
         | C::SetAttributes(_)
-        | C::SetPolicy(_)
-        | C::ClearPolicy(_)
         | C::SetXattr(_)
         | C::RemoveXattr(_)
-        | C::CollectSnapshot(_)
+        | C::SetPolicy(_)
+        | C::ClearPolicy(_)
         | C::BeginCollect(_)
-        | C::ScrapForeign(_)
-        | C::GarbageErased(_)
-        | C::BeginHeal(_)
-        | C::FinishHeal(_)
-        | C::Repair(_)
-        | C::ReportTrees(_)
-        | C::SettleTrees(_)
-        | C::AdvanceTime(_)
-        // The coordinator checks its transactions.
-        | C::RemoveDirectory(_)
-        | C::CreateDirectory(_)
-        | C::AbandonDirectory(_)
-        | C::LinkDirectory(_)
-        | C::LockDentry(_)
-        | C::LockVersion(_)
-        | C::ReleaseDentry(_)
-        | C::DetachDirectory(_)
-        | C::SettleDirectory(_)
-        | C::ReviveDirectory(_)
-        | C::RestoreDentry(_)
-        | C::AddReference(_)
-        | C::DropReference(_)
-        | C::ReportReferences(_)
-        | C::AssignToHdd(_)
-        | C::RelinkExtent(_)
-        | C::DiscardUnnamed(_)
-        | C::MarkBlocks(_)
-        | C::ConvertExtent(_)
-        | C::SetLocks(_)
-        | C::RenewDraft(_)
-        | C::EndDraft(_)
-        | C::WatchFiles(_)
-        | C::AllowLongLeases(_)
-        | C::SettleAbandoned(_)
-        | C::SettleReferences(_) => return Ok(None),
+        | C::CollectSnapshot(_) => return Ok(None),
     };
     let mut charge = charge_of(bytes, replaced);
     if matches!(change, C::Undelete(_) | C::DiscardVersion(_)) {
@@ -260,6 +203,7 @@ impl StateReader<'_> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::Refusal;
+    use eggs_proto::shard::{CreateFile, Publish, UndeleteFile};
     use eggs_proto::shard::{ShardReply, UnlinkFile};
 
     use super::*;

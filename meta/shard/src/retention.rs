@@ -7,7 +7,7 @@
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::retention::RetentionDemand;
 use eggs_proto::shard::{BeginCollect, CollectSnapshot, DraftFate, ShardChange as C};
-use eggs_proto::{ShardId, Time};
+use eggs_proto::{ShardId, Time, server_change, transient_write};
 
 use crate::draft_terms;
 use crate::records::InodeRecord;
@@ -43,66 +43,26 @@ pub fn lock_demand(
             DraftFate::Show => replaced_by(end.file)?,
             DraftFate::SetAside => None,
         },
-        C::CreateTransient(_)
-        | C::AddInline(_)
-        | C::AddHole(_)
-        | C::AddExtent(_)
-        | C::ReplaceBlocks(_)
-        | C::CertifyExtent(_)
-        | C::Publish(_)
+        // A file that loses its name becomes an old version.
+        C::Publish(_)
         | C::CreateFile(_)
         | C::Symlink(_)
-        | C::KeepAlive(_)
-        | C::Scrap(_)
         | C::Unlink(_)
         | C::AddName(_)
         | C::Rename(_)
-        | C::SetAttributes(_)
-        | C::SetPolicy(_)
-        | C::ClearPolicy(_)
-        | C::DestroyTransient(_)
-        | C::ScrapForeign(_)
-        | C::RemoveDirectory(_)
-        | C::GarbageErased(_)
-        | C::CreateDirectory(_)
-        | C::AbandonDirectory(_)
-        | C::LinkDirectory(_)
-        | C::LockDentry(_)
-        | C::ReleaseDentry(_)
-        | C::DetachDirectory(_)
-        | C::SettleDirectory(_)
-        | C::CreateWithExtent(_)
         | C::Undelete(_)
-        | C::ReviveDirectory(_)
-        | C::LockVersion(_)
-        | C::RestoreDentry(_)
-        | C::Reserve(_)
-        | C::ReserveName(_)
-        | C::SetXattr(_)
-        | C::RemoveXattr(_)
-        | C::Repair(_)
-        | C::ReportTrees(_)
-        | C::SettleTrees(_)
-        | C::AdvanceTime(_)
-        | C::BeginHeal(_)
-        | C::FinishHeal(_)
-        | C::ShareExtents(_)
-        | C::AddReference(_)
-        | C::DropReference(_)
-        | C::ReportReferences(_)
-        | C::SettleReferences(_)
-        | C::AssignToHdd(_)
-        | C::SetLocks(_)
-        | C::WatchFiles(_)
-        | C::AllowLongLeases(_)
-        | C::SettleAbandoned(_)
-        | C::ConvertExtent(_)
-        | C::MarkBlocks(_)
-        | C::RelinkExtent(_)
-        | C::DiscardUnnamed(_)
         | C::Loan(_)
         | C::MarkDeleted(_)
         | C::DiscardVersion(_) => None,
+        transient_write!()
+        | server_change!()
+        | C::ReserveName(_)
+        | C::SetLocks(_)
+        | C::SetAttributes(_)
+        | C::SetXattr(_)
+        | C::RemoveXattr(_)
+        | C::SetPolicy(_)
+        | C::ClearPolicy(_) => None,
     };
     let record = rewritten.map(|file| read.inode(file)).transpose()?;
     Ok(match record.flatten() {

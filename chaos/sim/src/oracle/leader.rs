@@ -56,7 +56,7 @@ impl World {
         let ShardRequest::Change { change, .. } = request else {
             return;
         };
-        let dirs = match (change, Touched::by(change)) {
+        let dirs = match (change, change.footprint().touched) {
             (C::EndDraft(_), _) => return, // the cookie is enough
             (C::Commit(CommitContent { file, .. }), _) => {
                 let places = self.oracle.names.places(*file).iter();

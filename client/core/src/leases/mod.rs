@@ -221,12 +221,12 @@ fn names(change: &ShardChange) -> Vec<Name> {
 impl Inner {
     /// Registers a change before it is sent. Returns `None` if no lease covers what it affects.
     pub(crate) fn begin_change(&self, change: &ShardChange) -> Option<PendingChange<'_>> {
-        let (names, file) = (names(change), Touched::file(change));
+        let (names, file) = (names(change), change.footprint().file);
         let touched = match change {
             // No name changes before the draft ends.
             ShardChange::SaveDraft(_) | ShardChange::RenewDraft(_) => Touched::None,
             ShardChange::Loan(_) if names.is_empty() => Touched::None,
-            _ => Touched::by(change),
+            _ => change.footprint().touched,
         };
         let (part, obscure) = match touched {
             Touched::None if file.is_none() => return None,

@@ -5,13 +5,14 @@
 use eggs_proto::block::BlockRequest;
 use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
-    AddName, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
-    CreateWithExtent, DiscardVersion, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace,
-    MarkDeleted, Publish, PublishTarget, RemoveXattr, RenameDentry, RenewDraft, ReserveFiles,
-    ReserveName, SaveDraft, SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q,
-    ShardRequest, ShareExtents, UndeleteFile, UnlinkFile,
+    AddName, CommitContent, ContentChange, CreateSymlink, CreateTransient, CreateWithExtent,
+    DiscardVersion, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish,
+    PublishTarget, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft, SetAttributes,
+    SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
 };
-use eggs_proto::{AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind};
+use eggs_proto::{
+    AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind, server_change,
+};
 
 use AccessNeed::{Directory, Inode, Owner, Unrestricted};
 use AccessRight::{Read, Write};
@@ -88,8 +89,8 @@ fn displacing<'a>(dir: InodeId, names: impl IntoIterator<Item = &'a Name>) -> Ve
     needs
 }
 
-/// The needs of a request that begins a file without a name.
-fn begins_file(dir: InodeId) -> Vec<AccessNeed> {
+/// The needs of a request that writes a file, but changes no name of the directory.
+fn writes_below(dir: InodeId) -> Vec<AccessNeed> {
     vec![Directory(dir, Write), AccessNeed::Mode(dir, Search)]
 }
 
@@ -97,12 +98,12 @@ fn begins_file(dir: InodeId) -> Vec<AccessNeed> {
 fn publishes_at(dir: InodeId, name: &Name, attributes: &NewAttributes) -> Vec<AccessNeed> {
     let (name, new) = (name.clone(), attributes.into());
     let place = AccessNeed::Place(EntryName { dir, name }, new);
-    [begins_file(dir), vec![AccessNeed::NewMode(new), place]].concat()
+    [writes_below(dir), vec![AccessNeed::NewMode(new), place]].concat()
 }
 
 /// The needs of a request that replaces the content of a file, which then stays in `dir`.
 fn replaces_content(file: InodeId, dir: InodeId) -> Vec<AccessNeed> {
-    [vec![Inode(file, InodeUse::Write, None)], begins_file(dir)].concat()
+    [vec![Inode(file, InodeUse::Write, None)], writes_below(dir)].concat()
 }
 
 /// The needs of a request that says what a draft is meant for.
@@ -172,13 +173,8 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         // The file gets its owner when it is published.
         C::CreateTransient(CreateTransient { dir, .. })
         | C::CreateWithExtent(CreateWithExtent { dir, .. })
-        | C::Reserve(ReserveFiles { dir, .. }) => begins_file(*dir),
-        C::CreateFile(CreateFile {
-            dir,
-            name,
-            attributes,
-            ..
-        }) => publishes_at(*dir, name, attributes),
+        | C::Reserve(ReserveFiles { dir, .. }) => writes_below(*dir),
+        C::CreateFile(file) => publishes_at(file.dir, &file.name, &file.attributes),
         C::Symlink(CreateSymlink {
             dir, attributes, ..
         }) => match SpecialKind::of_mode(attributes.mode) {
@@ -195,16 +191,11 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
                 publishes_at(*dir, name, attributes)
             }
         },
-        C::Commit(CommitContent {
-            file,
-            draft: None,
-            change,
-            ..
-        }) => match change {
+        C::Commit(commit @ CommitContent { draft: None, .. }) => match &commit.change {
             ContentChange::Append(_) | ContentChange::Extend { .. } => {
-                vec![Inode(*file, InodeUse::Write, None)]
+                vec![Inode(commit.file, InodeUse::Write, None)]
             }
-            ContentChange::Replace { place, .. } => replaces_content(*file, place.dir),
+            ContentChange::Replace { place, .. } => replaces_content(commit.file, place.dir),
         },
         C::SaveDraft(SaveDraft {
             attributes, terms, ..
@@ -230,13 +221,10 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         C::Unlink(UnlinkFile { dir, name, .. }) | C::AddName(AddName { dir, name, .. }) => {
             displacing(*dir, [name])
         }
-        C::Undelete(UndeleteFile {
-            dir, name, inode, ..
-        }) => [
-            displacing(*dir, [name]),
-            vec![AccessNeed::Restore(*dir, *inode)],
-        ]
-        .concat(),
+        C::Undelete(old) => {
+            let restore = AccessNeed::Restore(old.dir, old.inode);
+            [displacing(old.dir, [&old.name]), vec![restore]].concat()
+        }
         C::MarkDeleted(MarkDeleted { dir, name, .. }) => displacing(*dir, [name]),
         // Discarding a file ends the hold of a versioned bucket on it.
         C::DiscardVersion(DiscardVersion {
@@ -246,12 +234,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             let marker = AccessNeed::Marker(EntryName { dir, name }, *inode);
             [inside(dir, Change), vec![marker]].concat()
         }
-        C::Rename(RenameDentry {
-            dir,
-            source,
-            target,
-            ..
-        }) => displacing(*dir, [source, target]),
+        C::Rename(rename) => displacing(rename.dir, [&rename.source, &rename.target]),
         C::SetAttributes(SetAttributes { inode, change }) => {
             let file_mode = change.mode.filter(|_| !inode.is_directory());
             let needs = [
@@ -266,9 +249,7 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
             vec![Inode(*inode, InodeUse::Change, None)]
         }
         // The other file becomes readable.
-        C::ShareExtents(ShareExtents {
-            from, from_cookie, ..
-        }) => vec![Inode(*from, InodeUse::Content, *from_cookie)],
+        C::ShareExtents(share) => vec![Inode(share.from, InodeUse::Content, share.from_cookie)],
         // The shard compares the cookie, which only the writer of the file knows.
         C::AddInline(_)
         | C::AddHole(_)
@@ -284,52 +265,17 @@ fn of_change(change: &C) -> Vec<AccessNeed> {
         // One denied change would lose all later ones, which programs take for done.
         C::Loan(_) => vec![Unrestricted],
         // Only servers make these changes.
-        C::DestroyTransient(_)
-        | C::CollectSnapshot(_)
-        | C::BeginCollect(_)
-        | C::ScrapForeign(_)
-        | C::RemoveDirectory(_)
-        | C::GarbageErased(_)
-        | C::CreateDirectory(_)
-        | C::AbandonDirectory(_)
-        | C::LinkDirectory(_)
-        | C::LockDentry(_)
-        | C::ReleaseDentry(_)
-        | C::DetachDirectory(_)
-        | C::SettleDirectory(_)
-        | C::ReviveDirectory(_)
-        | C::LockVersion(_)
-        | C::RestoreDentry(_)
-        | C::Repair(_)
-        | C::ReportTrees(_)
-        | C::SettleTrees(_)
-        | C::WatchFiles(_)
-        | C::AllowLongLeases(_)
-        | C::SettleAbandoned(_)
-        | C::AdvanceTime(_)
-        | C::BeginHeal(_)
-        | C::FinishHeal(_)
-        | C::AddReference(_)
-        | C::DropReference(_)
-        | C::ReportReferences(_)
-        | C::AssignToHdd(_)
-        | C::RelinkExtent(_)
-        | C::DiscardUnnamed(_)
-        | C::MarkBlocks(_)
-        | C::ConvertExtent(_)
-        | C::SettleReferences(_) => vec![Unrestricted],
+        server_change!() | C::BeginCollect(_) | C::CollectSnapshot(_) => vec![Unrestricted],
     }
 }
 
 /// What a request to the coordinator needs.
 pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
-    let CdcRequest::Run { operation, .. } = request else {
-        return match request {
-            CdcRequest::Run { .. } => Vec::new(),
-            CdcRequest::Status | CdcRequest::Audit { .. } | CdcRequest::RepairParent { .. } => {
-                vec![Unrestricted]
-            }
-        };
+    let operation = match request {
+        CdcRequest::Run { operation, .. } => operation,
+        CdcRequest::Status | CdcRequest::Audit { .. } | CdcRequest::RepairParent { .. } => {
+            return vec![Unrestricted];
+        }
     };
     let displaced = |entry: &EntryName| displacing(entry.dir, [&entry.name]);
     match operation {
@@ -347,11 +293,7 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
         }
         // A second name gives the same rights to the file as the first one.
         CdcOperation::Link { source, target, .. } => {
-            let first = vec![
-                Directory(source.dir, Write),
-                AccessNeed::Mode(source.dir, Search),
-            ];
-            [first, inside(target.dir, Change)].concat()
+            [writes_below(source.dir), inside(target.dir, Change)].concat()
         }
         // No current name changes, so the mode of the directory does not matter.
         CdcOperation::SetAside { place, .. } => vec![Directory(place.dir, Write)],

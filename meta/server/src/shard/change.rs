@@ -133,7 +133,7 @@ impl ShardService {
     fn gather_time(&self, change: &ShardChange, charged: Option<InodeId>) -> Duration {
         let is_covered = |dir: InodeId| self.quotas.covers(dir);
         let hurries = self.quotas.any()
-            && match (change, Touched::by(change)) {
+            && match (change, change.footprint().touched) {
                 (ShardChange::ReportTrees(ReportTrees { reports }), _) => {
                     reports.iter().any(|report| is_covered(report.parent))
                 }

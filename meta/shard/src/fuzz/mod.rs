@@ -150,7 +150,7 @@ fn touched_by(change: &C, bench: &Bench) -> Touched {
         return Touched::One(terms.place.dir);
     }
     let read = StateReader::new(ShardId(0), &bench.store);
-    with_directory_of(read, Touched::by(change), Touched::file(change)).unwrap()
+    with_directory_of(read, change.footprint().touched, change.footprint().file).unwrap()
 }
 
 /// Leases depend on this: a change must name each directory in which it alters what a lease has
@@ -182,7 +182,7 @@ fn check_touched(
             let Some(new) = new.iter().flatten().find(is_kept) else {
                 continue;
             };
-            let is_told = Touched::file(change) == Some(old.inode) || new.created != old.created;
+            let is_told = change.footprint().file == Some(old.inode) || new.created != old.created;
             assert!(
                 new.file == old.file || (is_told && touched == Touched::One(*dir)),
                 "{change:?} has turned {old:?} into {new:?}"

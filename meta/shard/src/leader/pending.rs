@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CommitContent, LoanStage, PublishTarget, RecallRequest, ShardChange as C, ShardQuery as Q,
+    ChangeInput, CommitContent, LoanStage, RecallRequest, ShardChange as C, ShardQuery as Q,
     ShardReply, Touched,
 };
 use eggs_proto::{InodeId, Name, ShardId, Time};
@@ -143,7 +143,8 @@ impl PendingRequest {
     ) -> Result<Self, Fault> {
         let ShardView { shard, store, .. } = view;
         let mut dir = excluded_by(change);
-        let mut touched = Touched::by(change);
+        let footprint = change.footprint();
+        let mut touched = footprint.touched;
         let mut news = None;
         if let C::SaveDraft(_) | C::Commit(CommitContent { draft: Some(_), .. }) = change {
             news = Some(DraftNews::Saved(client));
@@ -165,13 +166,19 @@ impl PendingRequest {
                 touched = Touched::One(terms.place.dir); // the draft may get its name
             }
         }
-        let [first, second] = subjects_of(change);
+        let [first, second] = match footprint.input {
+            ChangeInput::Nothing => [None, None],
+            ChangeInput::Entry(dir, name) => [named(dir, name), None],
+            ChangeInput::Entries(dir, names) => names.map(|name| named(dir, name)),
+            ChangeInput::Listing(dir) => [Some(DraftSubject::Directory(dir)), None],
+            ChangeInput::File(inode) => [file(inode), None],
+        };
         let subjects = [first, second, loan(view, dir, Some(client))?];
         let met = MetDrafts::find(shard, store, subjects, Some(client))?;
         let pending = PendingChange {
             client,
             touched,
-            file: Touched::file(change),
+            file: footprint.file,
             news,
             steady: view.steady,
             leads_since,
@@ -300,85 +307,4 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         | Q::Audit { .. }
         | Q::AuditTrees { .. } => None,
     }
-}
-
-/// What a draft could change in the outcome of a change. An owner never waits to end a draft.
-fn subjects_of(change: &C) -> [Option<DraftSubject>; 2] {
-    let one = match change {
-        C::Rename(c) => return [named(c.dir, &c.source), named(c.dir, &c.target)],
-        C::AddName(c) => return [named(c.dir, &c.source), named(c.dir, &c.name)],
-        C::Unlink(c) => named(c.dir, &c.name),
-        C::CreateFile(c) => named(c.dir, &c.name),
-        C::Symlink(c) => named(c.dir, &c.name),
-        C::ReserveName(c) => named(c.dir, &c.name),
-        C::LockDentry(c) => named(c.dir, &c.name),
-        C::LinkDirectory(c) => named(c.parent, &c.name),
-        C::Undelete(c) => named(c.dir, &c.name),
-        C::MarkDeleted(c) => named(c.dir, &c.name),
-        C::DiscardVersion(c) => named(c.dir, &c.name),
-        C::Publish(c) => match &c.target {
-            PublishTarget::Name { dir, name, .. } | PublishTarget::Version { dir, name, .. } => {
-                named(*dir, name)
-            }
-        },
-        C::SaveDraft(c) => match c.terms.replaces {
-            None => named(c.terms.place.dir, &c.terms.place.name),
-            // Otherwise an older draft could be shown after this one.
-            Some(replaced) => file(replaced),
-        },
-        C::DetachDirectory(c) => Some(DraftSubject::Directory(c.dir)),
-        C::SetAttributes(c) => file(c.inode),
-        C::SetXattr(c) => file(c.inode),
-        C::RemoveXattr(c) => file(c.inode),
-        C::Commit(c) => file(c.file).filter(|_| c.draft.is_none()),
-        C::SetLocks(c) => file(c.file).filter(|_| !c.locks.is_empty()),
-        C::RenewDraft(_)
-        | C::EndDraft(_)
-        | C::Loan(_)
-        | C::CreateTransient(_)
-        | C::CreateWithExtent(_)
-        | C::Reserve(_)
-        | C::AddInline(_)
-        | C::AddHole(_)
-        | C::AddExtent(_)
-        | C::ShareExtents(_)
-        | C::ReplaceBlocks(_)
-        | C::CertifyExtent(_)
-        | C::KeepAlive(_)
-        | C::Scrap(_)
-        | C::SetPolicy(_)
-        | C::ClearPolicy(_)
-        | C::DestroyTransient(_)
-        | C::CollectSnapshot(_)
-        | C::BeginCollect(_)
-        | C::ScrapForeign(_)
-        | C::RemoveDirectory(_)
-        | C::GarbageErased(_)
-        | C::CreateDirectory(_)
-        | C::AbandonDirectory(_)
-        | C::ReleaseDentry(_)
-        | C::SettleDirectory(_)
-        | C::ReviveDirectory(_)
-        | C::LockVersion(_)
-        | C::RestoreDentry(_)
-        | C::Repair(_)
-        | C::ReportTrees(_)
-        | C::SettleTrees(_)
-        | C::WatchFiles(_)
-        | C::AllowLongLeases(_)
-        | C::SettleAbandoned(_)
-        | C::AdvanceTime(_)
-        | C::BeginHeal(_)
-        | C::FinishHeal(_)
-        | C::AddReference(_)
-        | C::DropReference(_)
-        | C::ReportReferences(_)
-        | C::AssignToHdd(_)
-        | C::RelinkExtent(_)
-        | C::DiscardUnnamed(_)
-        | C::MarkBlocks(_)
-        | C::ConvertExtent(_)
-        | C::SettleReferences(_) => None,
-    };
-    [one, None]
 }

@@ -2,12 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::arguments::LastContent;
-use super::draft::DraftFate;
+use super::{DraftFate, LastContent};
 use crate::cdc::EntryName;
 use crate::{Attributes, ContentStamp, Cookie, FileTime, InodeId};
 
-/// Changes the content of a linked file or of a draft, in one step.
+/// Changes the content of a published file or of a draft, in one step.
 ///
 /// Refused with `Changed` if the base of the change is outdated, and with `Locked` while another
 /// client has the [turn](super::LockSpace::Turn). A refusal leaves the new content as it was.
@@ -18,7 +17,7 @@ pub struct CommitContent {
     /// Needed if the file is a draft, which this change then renews. Refused with `NotTransient`
     /// if the file is no draft.
     pub draft: Option<DraftAccess>,
-    /// The number under which the sender takes its turn.
+    /// The client number with which the sender locks the turn.
     pub client: u64,
     /// What happens to the content.
     pub change: ContentChange,
@@ -45,7 +44,7 @@ pub enum ContentChange {
     /// [`TAIL_BYTES_MAX`](crate::TAIL_BYTES_MAX) inline bytes, or if it ends within a page of an
     /// extent in blocks. The client then sends `Extend`.
     Append(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// Stores the end of the file anew, together with more bytes. The version stays the same.
+    /// Rewrites the end of the file, and appends more bytes. The version stays the same.
     Extend {
         /// The content that the client has read.
         base: ContentStamp,
@@ -87,7 +86,7 @@ pub struct NewContent {
     pub file: InodeId,
     /// Its cookie.
     pub cookie: Cookie,
-    /// What was still missing of its content.
+    /// The part of its content that the client has not sent or certified yet.
     pub last: LastContent,
 }
 

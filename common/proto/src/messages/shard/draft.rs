@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::commit::NewContent;
+use super::NewContent;
 use crate::cdc::EntryName;
 use crate::{Cookie, FileTime, InodeId, NewAttributes};
 
@@ -19,7 +19,7 @@ pub enum DraftFate {
     SetAside,
 }
 
-/// What a draft is meant for.
+/// The owner of a draft, its destination, and its fate at the deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DraftTerms {
     /// The client that answers recalls, as in the ids of its changes.
@@ -51,7 +51,7 @@ pub struct SaveDraft {
     pub attributes: NewAttributes,
     /// When content or attributes were last changed; `None` for the time of this change.
     pub ctime: Option<FileTime>,
-    /// What it is meant for.
+    /// Its owner and destination.
     pub terms: DraftTerms,
 }
 
@@ -63,7 +63,7 @@ pub struct RenewDraft {
     pub file: InodeId,
     /// Its cookie.
     pub cookie: Cookie,
-    /// What it is meant for.
+    /// Its owner and destination.
     pub terms: DraftTerms,
 }
 

@@ -31,7 +31,7 @@ pub struct AllowLongLeases {
     pub dir: InodeId,
 }
 
-/// What a lease tells about the files of its directory.
+/// What a lease includes about the files of its directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseDetail {
     /// Their attributes.

@@ -59,7 +59,7 @@ pub enum LentChange {
         source: Name,
         /// The new name.
         target: Name,
-        /// What the old name stands for.
+        /// The inode of the old name.
         inode: InodeId,
     },
 }
@@ -86,7 +86,7 @@ pub struct AppliedBatch {
 }
 
 impl LentChange {
-    /// The names that it changes, each with what it stands for afterwards.
+    /// The names that it changes, each with its inode afterwards.
     pub fn names(&self) -> impl Iterator<Item = (&Name, Option<InodeId>)> {
         let (freed, taken) = match self {
             Self::Publish { name, file } => (None, Some((name, Some(file.content.file)))),

@@ -60,7 +60,8 @@ impl LockRange {
     }
 }
 
-/// Sets all locks that one client has of a file. The client keeps its own users apart.
+/// Sets all locks that one client has of a file. The client resolves conflicts between its own
+/// processes.
 ///
 /// The reply is a conflicting lock of another client, and then nothing has changed. Otherwise the
 /// locks last for [`LOCK_LEASE_MS`](crate::LOCK_LEASE_MS), or for [`TURN_MS`](crate::TURN_MS) if

@@ -1,41 +1,51 @@
 //! Messages of a metadata shard.
 
-mod arguments;
+mod attributes;
 mod change;
+mod collect;
 mod commit;
-mod convert;
-mod damage;
 mod draft;
+mod footprint;
+mod heal;
 mod lease;
 mod loan;
 mod lock;
+mod names;
 mod place;
 mod query;
 mod relink;
 mod reply;
 mod sorted;
-mod touched;
+mod totals;
+mod transaction;
 mod versioning;
+mod write;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{RequestId, ShardId};
 
-pub use arguments::{
-    AddExtent, DirectoryOutcome, ErasedBlock, ExtentProofs, GrantedExtent, HealTarget, LastContent,
-    LockPurpose, NewExtent, Publish, PublishTarget, ReleaseAction, Replace, ShareExtents,
-    SnapshotKey,
+pub use attributes::{ClearPolicy, RemoveXattr, SetAttributes, SetPolicy, SetXattr};
+pub use change::{ChangeRequest, ShardChange};
+pub use collect::{
+    AdvanceTime, BeginCollect, CollectSnapshot, DestroyTransient, DropReference, ErasedBlock,
+    GarbageErased, RemoveDirectory, ScrapForeign,
 };
-pub use change::*;
 pub use commit::{CommitContent, CommittedFile, ContentChange, DraftAccess, KeepOld, NewContent};
-pub use convert::ConvertExtent;
-pub use damage::{FileOwners, FileStage, MarkBlocks};
 pub use draft::{DraftFate, DraftTerms, EndDraft, RecallId, RecallRequest, RenewDraft, SaveDraft};
+pub use footprint::{ChangeFootprint, ChangeInput, Touched};
+pub use heal::{
+    AssignToHdd, BeginHeal, ConvertExtent, FileOwners, FileStage, FinishHeal, HealTarget,
+    MarkBlocks,
+};
 pub use lease::{
     AllowLongLeases, Lease, LeaseDetail, LeaseRequest, LeasedFile, LeasedName, LeasedNames,
 };
 pub use loan::{AppliedBatch, FinishedFile, LentChange, LoanBatch, LoanStage};
 pub use lock::{LockKind, LockRange, LockSpace, SetLocks};
+pub use names::{
+    AddName, CreateSymlink, RenameDentry, Replace, SnapshotKey, UndeleteFile, UnlinkFile,
+};
 pub use place::{FilePlace, HeldInode, InodeHolder};
 pub use query::{DirectoryCursor, ShardQuery};
 pub use relink::{DiscardUnnamed, FoundContent, RelinkExtent};
@@ -45,8 +55,20 @@ pub use reply::{
     TransientInfo, Usage,
 };
 pub use sorted::{NameScope, SortedEntry, SortedListing, SortedPage};
-pub use touched::Touched;
+pub use totals::{
+    ReferenceReport, ReportReferences, ReportTrees, SettleReferences, SettleTrees, WatchFiles,
+};
+pub use transaction::{
+    AbandonDirectory, AbandonedStep, AddReference, CreateDirectory, DetachDirectory,
+    DirectoryOutcome, LinkDirectory, LockDentry, LockPurpose, LockVersion, ReleaseAction,
+    ReleaseDentry, RestoreDentry, ReviveDirectory, SettleAbandoned, SettleDirectory,
+};
 pub use versioning::{DiscardVersion, MarkDeleted, MarkerKind, SnapshotKind};
+pub use write::{
+    AddExtent, AddHole, AddInline, CertifyExtent, CreateFile, CreateTransient, CreateWithExtent,
+    ExtentProofs, GrantedExtent, KeepAlive, LastContent, NewExtent, Publish, PublishTarget,
+    ReplaceBlocks, ReserveFiles, ReserveName, ScrapTransient, ShareExtents,
+};
 
 /// A request and the shard it is for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::arguments::SnapshotKey;
+use super::SnapshotKey;
 use crate::audit::{AuditCursor, TreeCursor};
 use crate::{BlockId, BlockServiceId, Cookie, InodeId, Name, NameHash, Time, XattrName};
 
@@ -36,7 +36,7 @@ pub enum ShardQuery {
         dir: InodeId,
         /// Where to begin; `None` for the beginning.
         after: Option<DirectoryCursor>,
-        /// Most entries wanted, at most `LIST_ENTRIES_MAX`.
+        /// The maximum number of entries, at most `LIST_ENTRIES_MAX`.
         limit: u32,
     },
     /// Target of a symlink. → `Target`
@@ -50,7 +50,7 @@ pub enum ShardQuery {
         file: InodeId,
         /// First byte of interest.
         offset: u64,
-        /// Most extents wanted.
+        /// The maximum number of extents.
         limit: u32,
         /// To read a transient file.
         cookie: Option<Cookie>,
@@ -67,46 +67,46 @@ pub enum ShardQuery {
     Snapshots {
         /// The directory.
         dir: InodeId,
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<SnapshotKey>,
-        /// Most entries wanted.
+        /// The maximum number of entries.
         limit: u32,
     },
     /// Transient files in order of their deadlines. → `Transients`
     VisitTransients {
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<(Time, InodeId)>,
-        /// Most entries wanted.
+        /// The maximum number of entries.
         limit: u32,
     },
     /// Directories of the shard in order of their ids. → `Inodes`
     VisitDirectories {
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<InodeId>,
-        /// Most entries wanted.
+        /// The maximum number of entries.
         limit: u32,
     },
     /// Files and symlinks of the shard in order of their ids, transient ones included. → `Inodes`
     VisitFiles {
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<InodeId>,
-        /// Most entries wanted.
+        /// The maximum number of entries.
         limit: u32,
     },
     /// Servers only: blocks to be erased, with certificates. → `Garbage`
     VisitGarbage {
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<BlockId>,
-        /// Most entries wanted.
+        /// The maximum number of entries.
         limit: u32,
     },
     /// Files that have blocks on a service. → `Inodes`
     FilesOnService {
         /// The service.
         service: BlockServiceId,
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<InodeId>,
-        /// Most entries wanted.
+        /// The maximum number of entries.
         limit: u32,
     },
     /// Counters of the shard. → `Usage`
@@ -123,7 +123,7 @@ pub enum ShardQuery {
     GetXattr {
         /// The inode.
         inode: InodeId,
-        /// Which.
+        /// The name of the attribute.
         name: XattrName,
     },
     /// All extended attributes, in order of their names. → `Xattrs`
@@ -133,7 +133,7 @@ pub enum ShardQuery {
     },
     /// Checks a part of the shard. → `Audit`
     Audit {
-        /// Where to go on; `None` for the beginning.
+        /// Where to resume; `None` for the beginning.
         after: Option<AuditCursor>,
         /// Number of records to check, roughly. At most `AUDIT_RECORDS_MAX`.
         limit: u32,
@@ -146,7 +146,7 @@ pub enum ShardQuery {
     /// The totals that directories of the shard store for their children, and those to be reported.
     /// → `TreeAudit`
     AuditTrees {
-        /// Where to go on; `None` for the beginning.
+        /// Where to resume; `None` for the beginning.
         after: Option<TreeCursor>,
         /// Most directories and most children, at most `LIST_ENTRIES_MAX`.
         limit: u32,
@@ -167,7 +167,7 @@ pub enum ShardQuery {
         /// The lock that the client wants.
         wanted: super::LockRange,
     },
-    /// Where the names of a linked file or a draft are. → `Owners`
+    /// Where the names of a published file or a draft are. → `Owners`
     Owners {
         /// The file.
         file: InodeId,
@@ -176,9 +176,9 @@ pub enum ShardQuery {
     ListSorted(super::SortedListing),
     /// Like `VisitDirectories`, only those with snapshots. The others cost nothing. → `Inodes`
     VisitSnapshotDirectories {
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<InodeId>,
-        /// Most entries wanted.
+        /// The maximum number of entries.
         limit: u32,
         /// An earlier [`ChangeCounts::snapshots`](super::ChangeCounts::snapshots). The shard lists
         /// only the directories whose snapshots have changed since, if it still knows them all.

@@ -4,8 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{BlockFacts, BlockId, Cookie, ExtentBlock, ExtentLayout, InodeId, StorageClass};
 
-/// Tells an extent of a linked file or a draft where its bytes are now. No block of the extent goes
-/// to the garbage. Refused with `Changed` if its blocks are no longer those that the sender saw.
+/// Points an extent of a published file or a draft to the blocks that hold its bytes now. No old
+/// block moves to the garbage. Refused with `Changed` if its blocks are no longer those that the
+/// sender saw.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RelinkExtent {
     /// The file.
@@ -24,16 +25,16 @@ pub enum FoundContent {
     /// In blocks that no other file names. All files that share the extent get them, too. If the
     /// encoding is new, only those get them that use no more of the extent than this file.
     Blocks {
-        /// Class of the disks.
+        /// The storage class.
         class: StorageClass,
-        /// Shape.
+        /// The erasure scheme and the size of stripes.
         layout: ExtentLayout,
         /// The blocks in order. The shard gives each missing one a new number.
         blocks: Vec<ExtentBlock>,
         /// Transient files that name some of the blocks. The shard destroys them.
         holders: Vec<InodeId>,
     },
-    /// In the only extent of a transient file, which is certified. It is gone afterwards.
+    /// In the only extent of a transient file, which is certified. This change removes it.
     Copy {
         /// The transient file.
         scratch: InodeId,

@@ -2,15 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::arguments::SnapshotKey;
-use super::commit::CommittedFile;
-use super::damage::FileOwners;
-use super::draft::RecallId;
-use super::lease::Lease;
-use super::loan::AppliedBatch;
-use super::lock::LockRange;
-use super::sorted::SortedPage;
-use super::versioning::SnapshotKind;
+use super::{
+    AppliedBatch, CommittedFile, FileOwners, Lease, LockRange, RecallId, SnapshotKey, SnapshotKind,
+    SortedPage,
+};
 use crate::audit::{AuditPage, TreeAuditPage};
 use crate::tree::{TreeReport, TreeTotals};
 use crate::{
@@ -21,7 +16,7 @@ use crate::{
 /// Answers of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ShardReply {
-    /// It happened.
+    /// The change was applied.
     Done,
     /// A current dentry.
     Dentry(Dentry),
@@ -45,7 +40,7 @@ pub enum ShardReply {
         /// The content that they belong to.
         content: ContentStamp,
     },
-    /// What only directories have.
+    /// The parent, policies and state of a directory.
     Directory(DirectoryInfo),
     /// Old versions.
     Snapshots {
@@ -84,7 +79,7 @@ pub enum ShardReply {
     Usage(Usage),
     /// A transient file was started.
     Transient(NewTransient),
-    /// Blocks were named.
+    /// Blocks were allocated.
     Placed(Vec<PlacedBlock>),
     /// A dentry was made.
     Linked(NewDentry),
@@ -100,7 +95,7 @@ pub enum ShardReply {
         /// first name is that of the whole query.
         refusal: Option<Refusal>,
     },
-    /// A transient file was started and its first blocks were named.
+    /// A transient file was started and its first blocks were allocated.
     Started(StartedFile),
     /// Empty transient files were started.
     Reserved(Vec<(InodeId, Cookie)>),
@@ -110,7 +105,7 @@ pub enum ShardReply {
     Xattrs(Vec<Xattr>),
     /// A part of the shard was checked.
     Audit(AuditPage),
-    /// What is below a directory.
+    /// The totals of the tree below a directory.
     Tree(TreeTotals),
     /// For each report, whether the directory has such a child.
     TreesTaken(Vec<bool>),
@@ -187,13 +182,13 @@ pub struct StartedFile {
 /// A new dentry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewDentry {
-    /// What it stands for.
+    /// The inode that it refers to.
     pub inode: InodeId,
     /// When it was made.
     pub created: Time,
 }
 
-/// How far a longer job is.
+/// The progress of a job that takes several requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JobProgress {
     /// Whether nothing is left.
@@ -203,7 +198,7 @@ pub struct JobProgress {
 /// A dentry that a transaction has locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockedDentry {
-    /// What it stands for now; `None` for a free name.
+    /// The inode that it refers to; `None` for a free name.
     pub inode: Option<InodeId>,
 }
 
@@ -217,7 +212,7 @@ pub struct SharedExtents {
 /// A current dentry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Dentry {
-    /// What it stands for.
+    /// The inode that it refers to.
     pub inode: InodeId,
     /// When the name was given.
     pub created: Time,
@@ -228,15 +223,15 @@ pub struct Dentry {
 /// One entry of a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListEntry {
-    /// Its place.
+    /// The hash of the name, which orders the listing.
     pub hash: NameHash,
     /// The name.
     pub name: Name,
-    /// What it stands for.
+    /// The inode that it refers to.
     pub dentry: Dentry,
 }
 
-/// What only directories have.
+/// The parent, policies and state of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DirectoryInfo {
     /// Attributes.
@@ -262,9 +257,9 @@ pub struct Snapshot {
     pub removed: Time,
     /// The steady time of the shard at that moment. Its age counts from here.
     pub removed_steady: Time,
-    /// What it stands for. No inode has the number of a delete marker.
+    /// The inode that it refers to. No inode has the number of a delete marker.
     pub inode: InodeId,
-    /// Whether the inode goes when this snapshot goes.
+    /// Whether collecting this snapshot also deletes the inode.
     pub owned: bool,
     /// Whether it is being collected.
     pub collecting: bool,
@@ -317,7 +312,7 @@ pub struct PlacedBlock {
 /// Counters of a shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// Linked files and symlinks, snapshots included.
+    /// Published files and symlinks, snapshots included.
     pub files: u64,
     /// Directories.
     pub directories: u64,

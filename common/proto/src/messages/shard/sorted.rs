@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::reply::Dentry;
+use super::Dentry;
 use crate::{Attributes, InodeId, Name, XattrName};
 
 /// The names that a sorted listing includes.
@@ -32,7 +32,7 @@ pub struct SortedListing {
     pub scope: NameScope,
     /// The extended attribute whose values the page includes.
     pub xattr: XattrName,
-    /// Most entries wanted, at most `LIST_ENTRIES_MAX`.
+    /// The maximum number of entries, at most `LIST_ENTRIES_MAX`.
     pub limit: u32,
 }
 

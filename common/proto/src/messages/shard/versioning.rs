@@ -7,7 +7,7 @@ use crate::{InodeId, Name, Time};
 /// What a snapshot is to the list of versions of its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum SnapshotKind {
-    /// What the name stood for until it was removed, replaced or moved.
+    /// The inode that had the name until it was removed, replaced or moved.
     Version,
     /// A version after [`DiscardVersion`]. The hold of a versioned bucket no longer keeps it.
     Discarded,
@@ -54,7 +54,7 @@ pub struct MarkDeleted {
     pub dir: InodeId,
     /// The name.
     pub name: Name,
-    /// Refused with `Changed` unless the name stands for this inode.
+    /// Refused with `Changed` unless the name refers to this inode.
     pub expected: Option<InodeId>,
     /// The kind of the marker.
     pub kind: MarkerKind,

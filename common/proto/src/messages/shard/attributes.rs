@@ -1,0 +1,55 @@
+//! Changing the attributes, extended attributes and policies of one inode.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{AttributeChange, InodeId, Policy, PolicyKind, XattrMode, XattrName};
+
+/// Changes attributes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetAttributes {
+    /// The inode.
+    pub inode: InodeId,
+    /// What to change.
+    pub change: AttributeChange,
+}
+
+/// Sets an extended attribute.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetXattr {
+    /// The inode, published or transient.
+    pub inode: InodeId,
+    /// The name of the attribute.
+    pub name: XattrName,
+    /// Up to `XATTR_VALUE_BYTES_MAX` bytes.
+    #[serde(with = "serde_bytes")]
+    pub value: Vec<u8>,
+    /// Whether the attribute must exist, or must not exist.
+    pub mode: XattrMode,
+}
+
+/// Removes an extended attribute; `NoAttribute` if there is none.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveXattr {
+    /// The inode.
+    pub inode: InodeId,
+    /// The name of the attribute.
+    pub name: XattrName,
+}
+
+/// Sets a policy for a directory and the tree below it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SetPolicy {
+    /// The directory.
+    pub dir: InodeId,
+    /// The policy.
+    pub policy: Policy,
+}
+
+/// Removes a policy from a directory, which then inherits it again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClearPolicy {
+    /// The directory.
+    pub dir: InodeId,
+    /// The kind of the policy.
+    pub kind: PolicyKind,
+}

@@ -1,0 +1,87 @@
+//! Garbage collection: removing expired versions and files, and erasing their blocks.
+
+use serde::{Deserialize, Serialize};
+
+use super::SnapshotKey;
+use crate::{BlockId, InodeId, MacTag, ReferenceId};
+
+/// Marks an owned snapshot as being collected, so that undelete refuses it. The collector removes a
+/// marked snapshot under any policy, so this is also how an operator purges one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BeginCollect {
+    /// The directory.
+    pub dir: InodeId,
+    /// Which snapshot.
+    pub key: SnapshotKey,
+    /// The inode that the snapshot must refer to.
+    pub inode: InodeId,
+}
+
+/// Removes a snapshot dentry. An owned file of this shard becomes an expired transient file; for an
+/// owned inode of another shard see `ScrapForeign`, which must have come first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CollectSnapshot {
+    /// The directory.
+    pub dir: InodeId,
+    /// Which snapshot.
+    pub key: SnapshotKey,
+    /// The inode that the snapshot must refer to.
+    pub inode: InodeId,
+}
+
+/// Expires a file or symlink because its snapshot on another shard is being collected. Succeeds
+/// without effect if it no longer exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScrapForeign {
+    /// The file.
+    pub inode: InodeId,
+}
+
+/// Ends a reference of another shard, whose snapshot is being collected. The file expires with its
+/// last reference. Succeeds without effect if the reference was dropped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DropReference {
+    /// The file or symlink.
+    pub file: InodeId,
+    /// Which reference.
+    pub reference: ReferenceId,
+}
+
+/// Removes a detached directory without dentries and snapshots. Succeeds without effect if it no
+/// longer exists.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RemoveDirectory {
+    /// The directory.
+    pub dir: InodeId,
+}
+
+/// Moves blocks of an expired transient file to the garbage, a bounded number per request, then
+/// removes the inode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DestroyTransient {
+    /// The file.
+    pub file: InodeId,
+}
+
+/// Reports blocks as erased.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GarbageErased {
+    /// The blocks, with their proofs.
+    pub erased: Vec<ErasedBlock>,
+    /// The last forward that the collector has stored on disks. The shard drops all up to it.
+    pub forwarded: Option<BlockId>,
+}
+
+/// A block that has been erased.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErasedBlock {
+    /// The block.
+    pub block: BlockId,
+    /// The block service's proof of the erasure.
+    pub proof: MacTag,
+}
+
+/// Logs the steady time that the leader has counted, and changes nothing else. A new leader
+/// continues from the last logged time. → `Done`
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AdvanceTime;

@@ -1,0 +1,97 @@
+//! Adding, removing and restoring names within one directory.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{InodeId, Name, NameHash, NewAttributes, Time};
+
+/// What to do if a name is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Replace {
+    /// Refuse with `Exists`.
+    Never,
+    /// A file or symlink in the way becomes a snapshot; a directory is refused with `IsDirectory`.
+    Files,
+    /// The two names swap their inodes (renames only).
+    Exchange,
+}
+
+/// Names one old version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct SnapshotKey {
+    /// The hash of the name, which is the primary sort key.
+    pub hash: NameHash,
+    /// The name it had.
+    pub name: Name,
+    /// When the name was given.
+    pub created: Time,
+}
+
+/// Creates a symlink, or a special file if the mode says so.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreateSymlink {
+    /// The directory.
+    pub dir: InodeId,
+    /// The name; must be free.
+    pub name: Name,
+    /// Where it points; the number of the device in decimal digits for a special file.
+    #[serde(with = "serde_bytes")]
+    pub target: Vec<u8>,
+    /// Its attributes.
+    pub attributes: NewAttributes,
+}
+
+/// Deletes a file or symlink: its dentry becomes a snapshot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnlinkFile {
+    /// The directory.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// Refuse with `Changed` unless the name refers to this inode.
+    pub expected: Option<InodeId>,
+}
+
+/// Gives a file or symlink another name in the directory that has its first one (a hard link).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddName {
+    /// The directory, on the shard of the file.
+    pub dir: InodeId,
+    /// A name that the file has.
+    pub source: Name,
+    /// The new name.
+    pub name: Name,
+    /// Refuse with `Changed` unless `source` refers to this inode.
+    pub file: InodeId,
+    /// Refuse with `Changed` unless the new name refers to this inode, or this transient file has
+    /// reserved it. `None` if the name must be free.
+    pub over: Option<InodeId>,
+}
+
+/// Renames within one directory. Two names of one file stay as they are.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RenameDentry {
+    /// The directory.
+    pub dir: InodeId,
+    /// The old name.
+    pub source: Name,
+    /// The new name.
+    pub target: Name,
+    /// What to do if it is taken. A directory in the way needs the CDC.
+    pub replace: Replace,
+}
+
+/// Brings an old version of a file or symlink back: its owned snapshot becomes a current dentry.
+/// Directories need the CDC.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UndeleteFile {
+    /// The directory.
+    pub dir: InodeId,
+    /// Which snapshot.
+    pub key: SnapshotKey,
+    /// The inode that the snapshot must refer to.
+    pub inode: InodeId,
+    /// The name it gets, in the same directory.
+    pub name: Name,
+    /// What to do if the name is taken.
+    pub replace: Replace,
+}

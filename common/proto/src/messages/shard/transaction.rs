@@ -1,0 +1,237 @@
+//! The steps of transactions across shards. Only the CDC sends them, and each is idempotent.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Replace, SnapshotKey};
+use crate::cdc::{EntryName, RemovalCondition};
+use crate::{InodeId, Name, NewAttributes, TransactionId};
+
+/// Creates a directory inode. A repeat by the same transaction succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreateDirectory {
+    /// Chosen by the CDC.
+    pub dir: InodeId,
+    /// Its parent.
+    pub parent: InodeId,
+    /// Its attributes.
+    pub attributes: NewAttributes,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// Undoes `CreateDirectory` before anything was linked.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AbandonDirectory {
+    /// The directory.
+    pub dir: InodeId,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// Gives a new directory its name in its parent. A repeat succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LinkDirectory {
+    /// The parent.
+    pub parent: InodeId,
+    /// The name; must be free.
+    pub name: Name,
+    /// The new directory.
+    pub dir: InodeId,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// Locks a current dentry. Succeeds if this transaction already holds the lock.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockDentry {
+    /// The directory.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// What it is locked for.
+    pub purpose: LockPurpose,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// What a dentry is locked for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LockPurpose {
+    /// The transaction will remove the dentry, which must exist.
+    Source {
+        /// Refuse with `Changed` unless it refers to this inode.
+        expected: Option<InodeId>,
+    },
+    /// The transaction will create or overwrite the dentry.
+    Target {
+        /// What to do if it exists. With `Files` a directory may replace a directory: the CDC makes
+        /// sure that it is empty.
+        replace: Replace,
+        /// The kind of the new inode: a directory only replaces a directory, and a file a file.
+        kind: crate::InodeKind,
+    },
+    /// Its file gets another name.
+    Link {
+        /// Refuse with `Changed` unless it refers to this file.
+        expected: Option<InodeId>,
+    },
+    /// It gets another old version. It may exist or not, and it stays as it is.
+    SetAside,
+}
+
+/// Unlocks a dentry, with or without changing it. Succeeds without effect if the lock was released.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReleaseDentry {
+    /// The directory.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// What becomes of the dentry.
+    pub action: ReleaseAction,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// What happens to a dentry when it is unlocked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReleaseAction {
+    /// The dentry stays unchanged.
+    Keep,
+    /// The name now refers to this inode; the previous inode becomes an owned snapshot.
+    Set {
+        /// The inode.
+        inode: InodeId,
+    },
+    /// The name is removed. It leaves a snapshot that owns nothing, because the inode lives on
+    /// elsewhere.
+    RemoveMoved,
+    /// The name is removed and leaves an owned snapshot.
+    RemoveDeleted,
+    /// The free name now refers to a file that has other names. `AddReference` has come first.
+    SetLink {
+        /// The file.
+        file: InodeId,
+    },
+    /// The dentry stays unchanged, but the file now has other names.
+    KeepLinked,
+    /// The dentry stays unchanged, and its name gets another old version. The shard of the file has
+    /// adopted it first.
+    SetAside {
+        /// The file, of another shard.
+        file: InodeId,
+    },
+}
+
+/// Bars an empty directory from getting new entries, until `SettleDirectory`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DetachDirectory {
+    /// The directory.
+    pub dir: InodeId,
+    /// The transaction.
+    pub transaction: TransactionId,
+    /// What the client has asked for, besides that the directory is empty.
+    pub condition: Option<RemovalCondition>,
+}
+
+/// Lifts the bar of `DetachDirectory`: the directory stays, is removed, or gets a new parent.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettleDirectory {
+    /// The directory.
+    pub dir: InodeId,
+    /// What becomes of it.
+    pub outcome: DirectoryOutcome,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// What becomes of a detached directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DirectoryOutcome {
+    /// The directory accepts entries again.
+    Attached,
+    /// The directory is removed, and remains only as a snapshot.
+    Removed,
+    /// Attached to another parent. Also sent for a moved directory that was never detached.
+    Moved {
+        /// The new parent.
+        parent: InodeId,
+    },
+}
+
+/// Bars a removed directory from being collected and from getting entries, until `SettleDirectory`.
+/// A repeat succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReviveDirectory {
+    /// The directory.
+    pub dir: InodeId,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// Locks a free name for a directory that is being restored, if its owned snapshot exists and is
+/// not being collected. A repeat succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockVersion {
+    /// The parent.
+    pub dir: InodeId,
+    /// The name it gets.
+    pub name: Name,
+    /// Its snapshot, in the same directory.
+    pub key: SnapshotKey,
+    /// The directory that the snapshot must refer to.
+    pub inode: InodeId,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// Gives the locked name to the restored directory, and removes its snapshot. Succeeds without
+/// effect if the lock was released.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreDentry {
+    /// The parent.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// Its snapshot.
+    pub key: SnapshotKey,
+    /// The directory.
+    pub inode: InodeId,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// Keeps a file until a locked name in another directory refers to it. A repeat succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddReference {
+    /// The file or symlink.
+    pub file: InodeId,
+    /// A name that it has. If it is on another shard, this transaction has locked it.
+    pub source: EntryName,
+    /// The transaction.
+    pub transaction: TransactionId,
+}
+
+/// Checks, adopts or discards a draft that belongs among the old versions of a directory of another
+/// shard. A repeat succeeds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SettleAbandoned {
+    /// The draft.
+    pub file: InodeId,
+    /// The name under which it is to be kept.
+    pub place: EntryName,
+    /// What happens to it.
+    pub step: AbandonedStep,
+}
+
+/// What the CDC does with an abandoned draft.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AbandonedStep {
+    /// Checks that the draft waits for this place. Refused with `NotFound` or `NotTransient` if it
+    /// has ended, and with `Changed` if it has another place or an unexpired deadline.
+    Check,
+    /// Turns it into a file that a snapshot of the place owns. The transaction has locked the name
+    /// since before `Check`, so no other transaction can have done so.
+    Adopt,
+    /// Gives it up, because the directory is gone.
+    Expire,
+}

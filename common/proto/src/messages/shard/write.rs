@@ -1,0 +1,304 @@
+//! Writing a new file. A client creates a transient file, appends extents, proves that their blocks
+//! are stored, and publishes the file.
+
+use serde::{Deserialize, Serialize};
+
+use super::Replace;
+use crate::{
+    BlockServiceId, Checksum, ContentStamp, Cookie, ExtentLayout, FileTime, InodeId, MacTag, Name,
+    NewAttributes, Scheme, StorageClass,
+};
+
+/// Starts a transient file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreateTransient {
+    /// The directory whose policies it follows. It is on another shard if the content is meant for
+    /// a file that has moved there.
+    pub dir: InodeId,
+    /// Its attributes.
+    pub attributes: NewAttributes,
+    /// Its intended name, shown to operators; at most 255 bytes are kept.
+    pub note: String,
+}
+
+/// Starts a transient file together with its first extent, which is in blocks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreateWithExtent {
+    /// The directory whose policies it follows. It is on another shard if the content is meant for
+    /// a file that has moved there.
+    pub dir: InodeId,
+    /// Its attributes.
+    pub attributes: NewAttributes,
+    /// Its intended name, shown to operators; at most 255 bytes are kept.
+    pub note: String,
+    /// The extent, from byte 0 on.
+    pub extent: NewExtent,
+}
+
+/// Starts several empty transient files at once, for a mount that has to know the inode of a file
+/// before it knows what will become of it. Their attributes are chosen when they are published.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReserveFiles {
+    /// A directory, as in [`CreateTransient`].
+    pub dir: InodeId,
+    /// How many, 1 to `RESERVE_FILES_MAX`.
+    pub count: u8,
+}
+
+/// Reserves a free name for a file that is being written: until it is published, given up or
+/// destroyed, no other file or directory is made with this name. Readers do not see it. A new
+/// reservation replaces the file's previous one. Refused with `Exists` if the name is taken.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReserveName {
+    /// The transient file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// A directory of the same shard.
+    pub dir: InodeId,
+    /// The name. The request succeeds if this file has already reserved it.
+    pub name: Name,
+}
+
+/// Appends bytes kept in the metadata.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddInline {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// Must be the end of the file so far.
+    pub offset: u64,
+    /// 1 to `INLINE_BYTES_MAX` bytes.
+    #[serde(with = "serde_bytes")]
+    pub content: Vec<u8>,
+}
+
+/// Appends a hole: zeros that take no space.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddHole {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// Must be the end of the file so far.
+    pub offset: u64,
+    /// At least 1.
+    pub size: u64,
+}
+
+/// Appends an extent in blocks. The reply says where to write each block.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AddExtent {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// Must be the end of the file so far.
+    pub offset: u64,
+    /// The extent.
+    pub extent: NewExtent,
+    /// Certify the extent before this one at the same time: its offset and proofs.
+    pub certify: Option<(u64, Vec<Option<MacTag>>)>,
+}
+
+/// A new extent in blocks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewExtent {
+    /// Bytes of the file in it.
+    pub size: u64,
+    /// The storage class.
+    pub class: StorageClass,
+    /// The erasure scheme and the size of stripes.
+    pub layout: ExtentLayout,
+    /// One for each of the `D+P` blocks.
+    pub checksums: Vec<Checksum>,
+    /// Block services that placement must avoid.
+    pub exclude: Vec<BlockServiceId>,
+}
+
+impl NewExtent {
+    /// An extent whose content is not known yet. The certificates of its blocks permit any content.
+    pub fn grant(class: StorageClass, scheme: Scheme, exclude: Vec<BlockServiceId>) -> Self {
+        Self {
+            size: 1,
+            class,
+            layout: ExtentLayout::for_size(1, scheme, 1),
+            checksums: vec![Checksum::OF_GRANT; scheme.blocks()],
+            exclude,
+        }
+    }
+}
+
+/// Appends extents of another file without copying them: both files share the blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ShareExtents {
+    /// The transient file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// Must be the end of the file so far.
+    pub offset: u64,
+    /// A published file or a draft, of the same shard.
+    pub from: InodeId,
+    /// Refuse with `Changed` unless this is the current version of `from`.
+    pub version: InodeId,
+    /// The cookie of `from`, if it is a draft.
+    pub from_cookie: Option<Cookie>,
+    /// Where the first extent begins in `from`.
+    pub start: u64,
+    /// Where the last one ends in `from`. If that is within an extent in blocks, its beginning is
+    /// shared; then it must be a multiple of `PAGE_BYTES`. At most `SHARE_EXTENTS_MAX` extents are
+    /// taken.
+    pub end: u64,
+}
+
+/// Allocates replacements for blocks that could not be written. The reply has just these blocks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplaceBlocks {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// The extent.
+    pub offset: u64,
+    /// Positions of the blocks in the extent; they must be pending.
+    pub indexes: Vec<u8>,
+    /// Block services that placement must avoid.
+    pub exclude: Vec<BlockServiceId>,
+}
+
+/// Proves that the blocks of an extent are stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CertifyExtent {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// The extent.
+    pub offset: u64,
+    /// One for each block in order; `None` where no service could be found. At least
+    /// `Scheme::blocks_min` must be there.
+    pub proofs: Vec<Option<MacTag>>,
+}
+
+/// Proves that the blocks of one extent are stored.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExtentProofs {
+    /// The extent.
+    pub offset: u64,
+    /// One for each block in order; `None` where no service could be found.
+    pub proofs: Vec<Option<MacTag>>,
+}
+
+/// Extends the deadline of a transient file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeepAlive {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+}
+
+/// Aborts a transient file: it expires at once.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScrapTransient {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+}
+
+/// Makes a transient file visible.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Publish {
+    /// The file.
+    pub file: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// The part of its content that the client has not sent or certified yet.
+    pub content: LastContent,
+    /// The name that it gets.
+    pub target: PublishTarget,
+    /// All attributes it is going to have.
+    pub attributes: NewAttributes,
+    /// When content or attributes were last changed; `None` for the time of this change.
+    pub ctime: Option<FileTime>,
+}
+
+/// Where a transient file is published.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PublishTarget {
+    /// Under a name, which may be free or in use.
+    Name {
+        /// A directory of the same shard.
+        dir: InodeId,
+        /// The name.
+        name: Name,
+        /// What to do if the name is taken. What is replaced becomes a snapshot.
+        replace: Replace,
+    },
+    /// In place of one particular file: refused with `Changed` unless the name refers to `of`,
+    /// which becomes a snapshot.
+    Version {
+        /// A directory of the same shard.
+        dir: InodeId,
+        /// The name.
+        name: Name,
+        /// The file that this one replaces.
+        of: InodeId,
+        /// Also refuse with `Changed` unless that file has this content. Only its own shard knows
+        /// the content, so a file of another shard is not compared.
+        content: Option<ContentStamp>,
+    },
+}
+
+/// The last part of a file's content.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LastContent {
+    /// All bytes of a file to which nothing was added yet: at most `INLINE_BYTES_MAX`, possibly
+    /// none.
+    Inline(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// Proofs of the last extents, at most `CERTIFY_EXTENTS_MAX`. The extents may already be
+    /// certified by the same proofs.
+    Proofs(Vec<ExtentProofs>),
+    /// All bytes of a file to which nothing was added yet, in blocks that were granted ahead.
+    Granted(GrantedExtent),
+}
+
+/// An extent that a client has written into granted blocks (ADR 86).
+///
+/// A grant is a transient file whose only extent is [`NewExtent::grant`]. The request moves that
+/// extent into its own file, and removes the grant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GrantedExtent {
+    /// The grant, on the same shard.
+    pub grant: InodeId,
+    /// Its cookie.
+    pub cookie: Cookie,
+    /// Bytes of the file in the extent.
+    pub size: u64,
+    /// Its layout. The scheme is that of the grant, and a block has at most
+    /// [`GRANTED_BLOCK_BYTES_MAX`](crate::GRANTED_BLOCK_BYTES_MAX).
+    pub layout: ExtentLayout,
+    /// One for each of the `D+P` blocks.
+    pub checksums: Vec<Checksum>,
+    /// One for each block; `None` where no service could be found.
+    pub proofs: Vec<Option<MacTag>>,
+}
+
+/// Creates and publishes a file with inline content in one step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CreateFile {
+    /// The directory.
+    pub dir: InodeId,
+    /// The name.
+    pub name: Name,
+    /// What to do if the name is taken.
+    pub replace: Replace,
+    /// Its attributes.
+    pub attributes: NewAttributes,
+    /// Up to `INLINE_BYTES_MAX` bytes, possibly none.
+    #[serde(with = "serde_bytes")]
+    pub content: Vec<u8>,
+}
