@@ -8,20 +8,18 @@ use std::fmt::Display;
 use std::time::{Duration, Instant};
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::shard::{AssignToHdd, ChangeCounts, ShardQuery, Usage};
+use eggs_proto::shard::{AssignToHdd, ChangeCounts, Usage};
 use eggs_proto::{Extent, InodeId, InodeKind, Refusal, ShardId, StorageClass, Time};
-use futures::{StreamExt as _, stream};
 
 use crate::control::WorkControl;
-use crate::heal::HealStats;
-use crate::healer::{ScrubCluster, extent_at, extents, files, is_outdated};
+use crate::healer::ScrubCluster;
 use crate::planning::{AgeingStep, SettledShard, blocks_of};
 use crate::position_file::PositionFile;
+use crate::shard_reader::{InodeList, extent_at, is_outdated, read_extents, read_usages};
+use crate::stats::HealStats;
 
 /// Directories or files per query.
 const PAGE: u32 = 1024;
-/// Shards that are asked for their counters at the same time.
-const SHARDS_PARALLEL: usize = 16;
 /// A client uses the policies that it has cached for so long.
 const POLICY_DELAY: Duration = Duration::from_secs(2);
 /// A shorter round is simply repeated after a restart.
@@ -121,31 +119,21 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
                 old.max(self.stuck)
             }
         });
-        let HealStats {
-            blocks,
-            bytes,
-            failures,
-            failure,
-            ..
-        } = self.stats;
+        let HealStats { blocks, bytes, .. } = self.stats;
         if blocks > 0 {
             tracing::info!(blocks, bytes, "moved old files to HDD");
         }
-        if let Some(failure) = failure {
-            tracing::warn!(failures, failure, "old files stay on flash; trying again");
+        if let Some(failure) = self.stats.failure {
+            let failures = self.stats.failures;
+            tracing::warn!(failures, failure, "cannot move old files to HDD; retrying");
         }
         began.elapsed().saturating_sub(self.moving)
     }
 
     /// The counters of the shards that answer, and the sum of their counts of changes.
     async fn read_usages(&mut self) -> (BTreeMap<ShardId, Usage>, ChangeCounts) {
-        let client = self.client;
-        let ask = async |shard| (shard, client.shard_query(shard, ShardQuery::Usage).await);
-        let mut answers = stream::iter(ShardId::all())
-            .map(ask)
-            .buffer_unordered(SHARDS_PARALLEL);
         let (mut usages, mut counts) = (BTreeMap::new(), ChangeCounts::default());
-        while let Some((shard, answer)) = answers.next().await {
+        for (shard, answer) in read_usages(self.healer).await {
             let noted = answer.map(|usage: Usage| {
                 counts = counts.plus(usage.counts);
                 usages.insert(shard, usage);
@@ -167,19 +155,14 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     }
 
     async fn visit_shard(&mut self, shard: ShardId, now: Time) -> Result<(), ClientError> {
-        let mut after = None;
-        loop {
-            let query = ShardQuery::VisitDirectories { after, limit: PAGE };
-            let (page, more) = files(self.healer, shard, query).await?;
-            for dir in &page {
-                let result = self.visit_directory(*dir, now).await;
+        let mut pages = InodeList::Directories.pages(shard, PAGE);
+        while pages.has_more {
+            for dir in pages.read_next(self.healer).await? {
+                let result = self.visit_directory(dir, now).await;
                 self.note(dir, result);
             }
-            after = page.last().copied().filter(|_| more);
-            if after.is_none() {
-                return Ok(());
-            }
         }
+        Ok(())
     }
 
     async fn visit_directory(&mut self, dir: InodeId, now: Time) -> Result<(), ClientError> {
@@ -219,8 +202,8 @@ impl<'a, H: ScrubCluster> AgeingRound<'a, H> {
     async fn move_file(&mut self, file: InodeId) -> Result<(), ClientError> {
         let mut next = Some(0);
         while let Some(offset) = next {
-            let (page, more) = extents(self.healer, file, offset).await?;
-            next = page.last().map(Extent::end).filter(|_| more);
+            let (page, rest) = read_extents(self.healer, file, offset).await?;
+            next = rest;
             for extent in page {
                 let (began, size, failures) = (Instant::now(), extent.size, self.stats.failures);
                 let result = self.move_extent(file, extent).await;

@@ -20,7 +20,8 @@ use crate::metrics::{GcMetrics, timestamp};
 use crate::planning::{RecentAttempts, ServerProbes};
 use crate::position_file::PositionFile;
 use crate::reported;
-use crate::scrub::{ScrubPosition, ScrubStats, bytes_from, scrub_batch};
+use crate::scrub::{ScrubPosition, bytes_from, scrub_batch};
+use crate::stats::ScrubStats;
 
 /// Pause after a failed request of the scrub.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -61,7 +62,7 @@ pub(crate) async fn heal_loop(
                 failures,
                 beyond,
                 failure,
-                "not everything could be healed; trying again"
+                "cannot rebuild all lost blocks; retrying"
             );
         }
         complained = stats.failures > 0;
@@ -93,7 +94,7 @@ pub(crate) async fn heal_reported_loop(
                     wakeups.census.notify_one();
                     let (damaged, healed) = (stats.damaged, stats.healed.blocks);
                     let failure = stats.healed.failure.as_deref().unwrap_or("none");
-                    tracing::info!(damaged, healed, failure, "looked at what readers reported");
+                    tracing::info!(damaged, healed, failure, "verified reported damage");
                 }
             }
             Err(error) => tracing::debug!(%error, "the servers with damage are unknown"),
@@ -170,7 +171,7 @@ pub(crate) async fn balance_loop(client: &Client, args: &Args, work: &WorkContro
         wait_to_move(args, work).await;
         let round = Box::pin(balance::round(client, &healer, work));
         if let Ok(Err(error)) = tokio::time::timeout(BALANCE_ROUND_MAX, round).await {
-            tracing::warn!(%error, "a round of balancing was incomplete");
+            tracing::warn!(%error, "rebalancing failed; the next round continues it");
         }
     }
 }

@@ -6,13 +6,13 @@
 use std::cell::Cell;
 
 use eggs_client::{Client, ClientError};
-use eggs_proto::shard::ShardQuery;
 use eggs_proto::{BlockServiceId, Extent, InodeId, Refusal, SHARD_COUNT, ShardId, StorageClass};
 use futures::{StreamExt as _, stream};
 
 use crate::control::WorkControl;
-use crate::healer::{ScrubCluster, extents, files, is_outdated};
+use crate::healer::ScrubCluster;
 use crate::planning::{BalancePlan, blocks_of};
+use crate::shard_reader::{InodeList, is_outdated, read_extents};
 
 /// Disks that give blocks away at the same time.
 const DISKS_PARALLEL: usize = 4;
@@ -61,20 +61,10 @@ struct FullDisk<'a, H> {
 impl<H: ScrubCluster> FullDisk<'_, H> {
     async fn relieve(&self, shards: &[ShardId]) -> Result<(), ClientError> {
         for shard in shards {
-            let mut after = None;
-            while self.left.get() > 0 {
-                let query = ShardQuery::FilesOnService {
-                    service: self.source,
-                    after,
-                    limit: PAGE,
-                };
-                let (page, more) = files(self.healer, *shard, query).await?;
-                for file in &page {
-                    self.move_file(*file).await?;
-                }
-                after = page.last().copied().filter(|_| more);
-                if after.is_none() {
-                    break;
+            let mut pages = InodeList::FilesOn(self.source).pages(*shard, PAGE);
+            while pages.has_more && self.left.get() > 0 {
+                for file in pages.read_next(self.healer).await? {
+                    self.move_file(file).await?;
                 }
             }
         }
@@ -84,11 +74,11 @@ impl<H: ScrubCluster> FullDisk<'_, H> {
     async fn move_file(&self, file: InodeId) -> Result<(), ClientError> {
         let mut next = Some(0);
         while let Some(offset) = next.filter(|_| self.left.get() > 0) {
-            let (page, more) = extents(self.healer, file, offset).await?;
+            let (page, rest) = read_extents(self.healer, file, offset).await?;
             for extent in page.iter().take_while(|_| self.left.get() > 0) {
                 self.move_block(file, extent).await?;
             }
-            next = page.last().map(Extent::end).filter(|_| more);
+            next = rest;
         }
         Ok(())
     }

@@ -1,6 +1,5 @@
 //! The collector's interface to the cluster. Tests implement it in memory.
 
-use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,8 +13,8 @@ use eggs_proto::shard::{ChangeRequest, GarbageBlock, ShardChange, ShardQuery, Sh
 use eggs_proto::{BlockServiceId, InodeId, MacTag, NodeId, ServiceState, ShardId};
 
 use crate::forwards;
-use crate::pass::unexpected_reply;
 use crate::planning::is_shard_of;
+use crate::shard_reader::{ShardReader, unexpected_reply};
 
 /// Timeout of a request. A service that does not answer gets its turn in the next pass.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -35,57 +34,44 @@ pub enum Erasure {
 }
 
 /// The collector's interface to the cluster.
-pub trait Cluster {
-    /// Performs a linearizable read.
-    fn query(
-        &self,
-        shard: ShardId,
-        query: ShardQuery,
-    ) -> impl Future<Output = Result<ShardReply, ClientError>>;
-
+pub trait Cluster: ShardReader {
     /// Performs any change.
-    fn any_change(
+    async fn any_change(
         &self,
         shard: ShardId,
         change: ShardChange,
-    ) -> impl Future<Output = Result<ShardReply, ClientError>>;
+    ) -> Result<ShardReply, ClientError>;
 
     /// Performs a change and returns the reply to this kind of change.
-    fn change<C: ChangeRequest>(
+    async fn change<C: ChangeRequest>(
         &self,
         shard: ShardId,
         change: C,
-    ) -> impl Future<Output = Result<C::Reply, ClientError>> {
-        async move {
-            let reply = self.any_change(shard, change.into()).await?;
-            reply.try_into().map_err(|_| unexpected_reply(shard))
-        }
+    ) -> Result<C::Reply, ClientError> {
+        let reply = self.any_change(shard, change.into()).await?;
+        reply.try_into().map_err(|_| unexpected_reply(shard))
     }
 
     /// Asks the coordinator to make a draft an old version in a directory of another shard.
-    fn set_aside(
-        &self,
-        file: InodeId,
-        place: EntryName,
-    ) -> impl Future<Output = Result<(), ClientError>>;
+    async fn set_aside(&self, file: InodeId, place: EntryName) -> Result<(), ClientError>;
 
     /// The retention locks, as far as they are known. Shards enforce them in any case.
-    fn retention_locks(&self) -> impl Future<Output = RetentionLocks> {
-        async { RetentionLocks::default() }
+    async fn retention_locks(&self) -> RetentionLocks {
+        RetentionLocks::default()
     }
 
     /// Returns true if this collector works on a shard.
     fn is_mine(&self, shard: ShardId) -> bool;
 
     /// Stores forwards of a shard durably on several disks.
-    fn store_forwards(
+    async fn store_forwards(
         &self,
         shard: ShardId,
         forwards: &[ExtentForward],
-    ) -> impl Future<Output = Result<(), ClientError>>;
+    ) -> Result<(), ClientError>;
 
     /// Erases a block.
-    fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> impl Future<Output = Erasure>;
+    async fn erase(&self, block: &GarbageBlock, certificate: MacTag) -> Erasure;
 }
 
 /// The real cluster.
@@ -113,11 +99,13 @@ impl RemoteCluster {
     }
 }
 
-impl Cluster for RemoteCluster {
+impl ShardReader for RemoteCluster {
     async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
         self.client.shard_query(shard, query).await
     }
+}
 
+impl Cluster for RemoteCluster {
     async fn any_change(
         &self,
         shard: ShardId,

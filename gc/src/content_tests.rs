@@ -11,11 +11,12 @@ use eggs_proto::shard::{
 use eggs_proto::{BlockServiceId, Cookie, DRAFT_MS, InodeId, SHARD_COUNT, ServiceState};
 
 use crate::drafts::DraftWatch;
-use crate::heal::{self, HealStats, heal_blocks};
-use crate::healer::extent_at;
+use crate::heal::{self, heal_blocks};
 use crate::pass::{self, PassMemory};
 use crate::planning::RecentAttempts;
-use crate::reported::{self, ReportStats};
+use crate::reported;
+use crate::shard_reader::extent_at;
+use crate::stats::{HealStats, ScrubStats};
 use crate::testing::{NEW, ROOT, TestCluster, name};
 
 fn run<T>(future: impl Future<Output = T>) -> T {
@@ -251,7 +252,7 @@ fn erased_blocks_of_replaced_content_are_no_damage() {
         Duration::ZERO,
     ));
     assert_eq!(cluster.checked.borrow().len(), 1);
-    assert_eq!(stats, ReportStats::default());
+    assert_eq!(stats, ScrubStats::default());
 }
 
 #[test]

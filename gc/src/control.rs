@@ -20,6 +20,11 @@ use crate::planning::{ProgressHistory, WorkSample};
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The limit of conversion until an operator sets another one, in MB per second.
+const CONVERT_MB_PER_S: u64 = 200;
+/// The least rate that the scrub chooses by itself.
+pub(crate) const SCRUB_MB_PER_S_MIN: u64 = 10;
+
 /// The limit and the counters of one kind of work.
 pub(crate) struct WorkControl {
     /// The limit unless an operator sets one, in bytes per second.
@@ -113,9 +118,9 @@ impl WorkControls {
             WorkControl::new(match kind {
                 WorkKind::Repair => args.heal_mb_per_s,
                 WorkKind::Balance => args.balance_mb_per_s,
-                WorkKind::Scrub => args.scrub_mb_per_s.unwrap_or(crate::scrub::MB_PER_S_MIN),
+                WorkKind::Scrub => args.scrub_mb_per_s.unwrap_or(SCRUB_MB_PER_S_MIN),
                 WorkKind::Collect => 0,
-                WorkKind::Convert => crate::convert::CONVERT_MB_PER_S,
+                WorkKind::Convert => CONVERT_MB_PER_S,
             })
         }))
     }

@@ -23,12 +23,11 @@ use tokio::sync::{Semaphore, watch};
 
 use crate::Args;
 use crate::control::WorkControl;
-use crate::healer::{RemoteHealCluster, is_outdated};
+use crate::healer::RemoteHealCluster;
 use crate::planning::{blocks_of, conversion_obstacle, conversion_parts, conversion_rest};
 use crate::position_file::PositionFile;
+use crate::shard_reader::is_outdated;
 
-/// The limit of a collector until an operator sets another one, in MB per second.
-pub(crate) const CONVERT_MB_PER_S: u64 = 200;
 /// Time between two questions for the requests.
 const ASK_EVERY: Duration = Duration::from_secs(2);
 /// A client may use old policies for so long. An operator often changes them just before a request.
@@ -67,7 +66,7 @@ pub(crate) async fn convert_loop(client: &Client, args: &Args, work: &WorkContro
             let (mut stuck, mut watcher) = (0, requests.clone());
             for (scope, request) in &all {
                 work.stuck.set(stuck);
-                let round = ConversionRound::new(client, args, work, (*scope, request));
+                let round = ConversionRound::new(client, args, work, *scope, request);
                 let has_ended = |all: &ConversionRequests| {
                     all.get(scope).map(|now| now.requested) != Some(request.requested)
                 };
@@ -134,7 +133,8 @@ impl<'a> ConversionRound<'a> {
         client: &'a Client,
         args: &Args,
         work: &'a WorkControl,
-        (scope, request): (ConversionScope, &'a ConversionRequest),
+        scope: ConversionScope,
+        request: &'a ConversionRequest,
     ) -> Self {
         Self {
             client,
@@ -205,10 +205,9 @@ impl<'a> ConversionRound<'a> {
     async fn convert(&self, mut position: ConversionPosition, file: &PositionFile) {
         self.work.left.set(position.left);
         let convert = async |file: OutdatedFile| {
-            let place = (file.dir, file.attributes.inode);
             stream::iter(&file.extents)
                 .for_each_concurrent(EXTENTS_PARALLEL, |extent| {
-                    self.convert_extent(place, extent)
+                    self.convert_extent(&file, extent)
                 })
                 .await;
         };
@@ -241,8 +240,8 @@ impl<'a> ConversionRound<'a> {
         true
     }
 
-    async fn convert_extent(&self, (dir, file): (InodeId, InodeId), outdated: &OutdatedExtent) {
-        let extent = &outdated.extent;
+    async fn convert_extent(&self, owner: &OutdatedFile, outdated: &OutdatedExtent) {
+        let (file, extent) = (owner.attributes.inode, &outdated.extent);
         let mib = u32::try_from(extent.size >> 20).unwrap_or(u32::MAX);
         let _memory = self
             .memory
@@ -256,7 +255,7 @@ impl<'a> ConversionRound<'a> {
         if !self.busy.borrow_mut().insert(first) {
             return self.postpone(file, extent.size);
         }
-        match self.convert_within_limit((dir, file), outdated).await {
+        match self.convert_within_limit(owner, outdated).await {
             Ok(()) => self.work.advance(extent.size),
             Err(ClientError::Refused(Refusal::Changed | Refusal::NotFound)) => {
                 self.postpone(file, extent.size);
@@ -271,9 +270,10 @@ impl<'a> ConversionRound<'a> {
 
     async fn convert_within_limit(
         &self,
-        (dir, file): (InodeId, InodeId),
+        owner: &OutdatedFile,
         outdated: &OutdatedExtent,
     ) -> Result<(), ClientError> {
+        let (dir, file) = (owner.dir, owner.attributes.inode);
         // The extent may have followed a file that shares it.
         if is_outdated(&self.healer, file, &outdated.extent).await {
             return Err(Refusal::Changed.into());
@@ -308,7 +308,7 @@ impl<'a> ConversionRound<'a> {
             tracing::info!(path, bytes, "converted files");
         }
         if let Some(failure) = self.first_failure.take() {
-            tracing::warn!(path, failure, "files keep their old scheme; trying again");
+            tracing::warn!(path, failure, "cannot convert some files; retrying");
         }
         let parts = &self.parts - open;
         if parts.is_empty() {

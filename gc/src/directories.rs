@@ -9,7 +9,7 @@ use eggs_proto::shard::{DirectoryInfo, ShardQuery, ShardReply};
 use eggs_proto::{DEPTH_MAX, InodeId, PolicySet, Refusal, SnapshotPolicy};
 
 use crate::cluster::Cluster;
-use crate::pass::unexpected_reply;
+use crate::shard_reader::unexpected_reply;
 
 /// Most directories in the cache. Further ones are fetched each time.
 const KNOWN_MAX: usize = 100_000;

@@ -6,14 +6,14 @@
 use std::time::{Duration, Instant};
 
 use eggs_client::ClientError;
-use eggs_proto::cdc::EntryName;
-use eggs_proto::shard::{DestroyTransient, ShardQuery, ShardReply};
-use eggs_proto::{DRAFT_MS, InodeId, Refusal, SHARD_COUNT, ShardId, Time};
+use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::{DRAFT_MS, InodeId, SHARD_COUNT, ShardId, Time};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
-use crate::pass::unexpected_reply;
+use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
+use crate::transients::end_drafts;
 
 /// The time between two looks at a shard without drafts. The loop notices each draft at the latest
 /// 5 s after its deadline.
@@ -28,35 +28,6 @@ const PAGE: u32 = 256;
 const PAGES_MAX: u32 = 32;
 /// Shards that are asked at the same time.
 const SHARDS_PARALLEL: usize = 16;
-/// Drafts of one shard that are ended at the same time.
-const DRAFTS_PARALLEL: usize = 16;
-
-/// Ends a draft after its deadline. Returns false if it is not due or has ended by now.
-pub(crate) async fn end(
-    cluster: &impl Cluster,
-    file: InodeId,
-    place: &EntryName,
-) -> Result<bool, ClientError> {
-    let ended = loop {
-        match cluster
-            .change(file.shard(), DestroyTransient { file })
-            .await
-        {
-            Ok(progress) if progress.finished => break Ok(()),
-            Ok(_) => {}
-            Err(ClientError::Refused(Refusal::NeedsCoordinator)) => {
-                break cluster.set_aside(file, place.clone()).await;
-            }
-            Err(error) => break Err(error),
-        }
-    };
-    match ended {
-        Ok(()) => Ok(true),
-        Err(ClientError::Refused(Refusal::Changed | Refusal::NotTransient)) => Ok(false),
-        Err(error) => Err(error),
-    }
-}
-
 /// What the loop knows about one shard.
 #[derive(Clone, Copy, Debug, Default)]
 struct ShardWatch {
@@ -131,13 +102,7 @@ impl ShardWatch {
             };
             let expired = transients.partition_point(|info| info.deadline <= now);
             let (expired, waiting) = transients.split_at(expired);
-            let drafts = expired
-                .iter()
-                .filter_map(|info| Some(end(cluster, info.file, info.draft.as_ref()?)));
-            let mut results = stream::iter(drafts).buffer_unordered(DRAFTS_PARALLEL);
-            while let Some(result) = results.next().await {
-                stats.note_draft(result);
-            }
+            end_drafts(cluster, expired, stats).await;
             if let Some(last) = expired.last().filter(|_| stats.failures == 0) {
                 self.after = Some((last.deadline, last.file));
             }

@@ -10,8 +10,8 @@ use eggs_proto::{BlockServiceId, ShardId};
 use futures::{StreamExt, stream};
 
 use crate::cluster::{Cluster, Erasure};
-use crate::pass::unexpected_reply;
 use crate::planning::ShardMemory;
+use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
 
 /// Blocks per query, and proofs per change.

@@ -12,22 +12,20 @@
 use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::AddAssign;
 use std::rc::Rc;
 use std::time::Duration;
 
 use eggs_client::ClientError;
-use eggs_proto::shard::ShardQuery;
 use eggs_proto::{BlockServiceId, Extent, InodeId, LIST_ENTRIES_MAX, Refusal, ShardId};
 use futures::{StreamExt, stream};
 use tokio::sync::mpsc;
 
 use crate::heal_limits::HealSlots;
-use crate::healer::{HealCluster, extents, files, is_outdated};
+use crate::healer::HealCluster;
 use crate::planning::{LostServices, RepairShare, next_batch};
+use crate::shard_reader::{InodeList, InodePages, is_outdated, read_extents};
+use crate::stats::HealStats;
 
-/// Intervals until the next attempt if all blocks wait for space or for other blocks.
-const REST_INTERVALS: u32 = 8;
 /// Shards that are searched for lost blocks at the same time.
 const SHARDS_PARALLEL: usize = 4;
 /// Files whose extents are read at the same time.
@@ -40,58 +38,6 @@ const FILES_MAX: usize = 1 << 20;
 const PASS_SHARE: u64 = 8;
 const PASS_BLOCKS_MIN: u64 = 2048;
 const PASS_BLOCKS_MAX: u64 = 65_536;
-
-/// Statistics of healing.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HealStats {
-    /// Files that had missing blocks, or blocks on lost disks, before the pass.
-    pub files: u64,
-    /// Number of healed blocks.
-    pub blocks: u64,
-    /// Bytes of healed blocks.
-    pub bytes: u64,
-    /// Blocks that wait for space, or for unreachable blocks of their extent.
-    pub waiting: u64,
-    /// Extents with too few blocks left.
-    pub beyond: u64,
-    /// Whether the pass ended early.
-    pub unfinished: bool,
-    /// Number of failed requests.
-    pub failures: u64,
-    /// Description of the first failure.
-    pub failure: Option<String>,
-}
-
-impl HealStats {
-    pub(crate) fn fail(&mut self, failure: impl ToString) {
-        self.failures += 1;
-        self.failure.get_or_insert_with(|| failure.to_string());
-    }
-
-    /// The pause after the pass. It is longer if all lost blocks wait for space or other blocks.
-    pub fn pause(&self, interval: Duration) -> Duration {
-        if self.unfinished {
-            Duration::ZERO
-        } else if self.blocks == 0 && self.waiting + self.failures > 0 {
-            interval * REST_INTERVALS
-        } else {
-            interval
-        }
-    }
-}
-
-impl AddAssign for HealStats {
-    fn add_assign(&mut self, other: Self) {
-        self.files += other.files;
-        self.blocks += other.blocks;
-        self.bytes += other.bytes;
-        self.waiting += other.waiting;
-        self.beyond += other.beyond;
-        self.unfinished |= other.unfinished;
-        self.failures += other.failures;
-        self.failure = self.failure.take().or(other.failure);
-    }
-}
 
 /// Where a pass has ended early. The next one need not search for smaller margins again.
 #[derive(Debug, Default)]
@@ -283,9 +229,9 @@ impl<H: HealCluster> HealPass<'_, H> {
         let mut found: BTreeMap<InodeId, u32> = BTreeMap::new();
         let mut services = Vec::new();
         for service in self.lost.gone.iter().chain(&self.lost.leaving) {
-            let mut after = None;
-            loop {
-                let (page, next) = self.page(shard, *service, after).await?;
+            let mut pages = InodeList::FilesOn(*service).pages(shard, LIST_ENTRIES_MAX);
+            while pages.has_more {
+                let page = self.read_own_files(&mut pages).await?;
                 self.files_left.update(|left| left + page.len() as u64);
                 if self.lost.gone.contains(service) {
                     services.extend(page.first().map(|_| *service));
@@ -293,12 +239,8 @@ impl<H: HealCluster> HealPass<'_, H> {
                         *found.entry(*file).or_default() += 1;
                     }
                 }
-                after = next;
                 if found.len() > FILES_MAX {
                     self.knows_all_endangered.set(false);
-                    break;
-                }
-                if after.is_none() {
                     break;
                 }
             }
@@ -306,22 +248,11 @@ impl<H: HealCluster> HealPass<'_, H> {
         Ok((found, services))
     }
 
-    /// Returns the files of this collector in one page of a list, and where the list goes on.
-    async fn page(
-        &self,
-        shard: ShardId,
-        service: BlockServiceId,
-        after: Option<InodeId>,
-    ) -> Result<(Vec<InodeId>, Option<InodeId>), ClientError> {
-        let query = ShardQuery::FilesOnService {
-            service,
-            after,
-            limit: LIST_ENTRIES_MAX,
-        };
-        let (mut page, more) = files(self.healer, shard, query).await?;
-        let next = page.last().copied().filter(|_| more);
+    /// Returns the files of this collector in the next page of a list.
+    async fn read_own_files(&self, pages: &mut InodePages) -> Result<Vec<InodeId>, ClientError> {
+        let mut page = pages.read_next(self.healer).await?;
         page.retain(|file| self.share.contains(*file));
-        Ok((page, next))
+        Ok(page)
     }
 
     /// Heals extents while `search` finds them.
@@ -332,17 +263,12 @@ impl<H: HealCluster> HealPass<'_, H> {
         let (sender, mut receiver) = mpsc::channel(EXTENTS_PARALLEL);
         let found = stream::poll_fn(|context| receiver.poll_recv(context));
         let heal = found.for_each_concurrent(EXTENTS_PARALLEL, |found: LostExtent| async move {
-            let LostExtent {
-                file,
-                extent,
-                lost,
-                is_done,
-            } = found;
-            let _slots = self.slots.acquire(&extent, &lost).await;
+            let (extent, lost) = (&found.extent, &found.lost);
+            let _slots = self.slots.acquire(extent, lost).await;
             let mut healed = HealStats::default();
-            heal_blocks(self.healer, file, &extent, &lost, &mut healed).await;
+            heal_blocks(self.healer, found.file, extent, lost, &mut healed).await;
             *self.stats.borrow_mut() += healed;
-            self.count_if_done(is_done);
+            self.count_if_done(found.is_done);
         });
         futures::join!(search(sender), heal);
     }
@@ -354,9 +280,9 @@ impl<H: HealCluster> HealPass<'_, H> {
         margins: MarginRange,
         found: &mpsc::Sender<LostExtent>,
     ) {
-        let mut after = None;
-        while !self.is_over() {
-            let (page, next) = match self.page(shard, service, after).await {
+        let mut pages = InodeList::FilesOn(service).pages(shard, LIST_ENTRIES_MAX);
+        while pages.has_more && !self.is_over() {
+            let page = match self.read_own_files(&mut pages).await {
                 Ok(page) => page,
                 Err(error) => return self.fail(&error),
             };
@@ -366,10 +292,6 @@ impl<H: HealCluster> HealPass<'_, H> {
                     self.search_file(file, HealScope::First(service, margins), found)
                 })
                 .await;
-            after = next;
-            if after.is_none() {
-                return;
-            }
         }
     }
 
@@ -398,17 +320,16 @@ impl<H: HealCluster> HealPass<'_, H> {
         is_done: &Rc<Cell<bool>>,
         found: &mpsc::Sender<LostExtent>,
     ) -> u8 {
-        let (mut offset, mut largest) = (0, 0);
-        while !self.is_over() {
-            let (page, more) = match extents(self.healer, file, offset).await {
+        let (mut next, mut largest) = (Some(0), 0);
+        while let Some(offset) = next.filter(|_| !self.is_over()) {
+            let (page, rest) = match read_extents(self.healer, file, offset).await {
                 Ok(page) => page,
                 Err(error) => {
                     self.fail(&error);
                     break;
                 }
             };
-            offset = page.last().map_or(offset, Extent::end);
-            let is_last = !more || page.is_empty();
+            next = rest;
             for extent in page {
                 let lost = self.lost.blocks_of(&extent);
                 let margin = self.lost.margin(&extent);
@@ -427,9 +348,6 @@ impl<H: HealCluster> HealPass<'_, H> {
                     };
                     let _open_until_the_end = found.send(extent).await;
                 }
-            }
-            if is_last {
-                break;
             }
         }
         largest

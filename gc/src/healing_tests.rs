@@ -10,13 +10,15 @@ use eggs_proto::{BlockServiceId, BlockState, ExtentBlock, InodeId, ServiceState,
 
 use crate::Cluster as _;
 use crate::control::WorkControl;
-use crate::heal::{self, HealStats};
-use crate::healer::{HealCluster as _, extent_at};
+use crate::heal;
+use crate::healer::HealCluster as _;
 use crate::pass::PassMemory;
 use crate::planning::{AgeingStep, RecentAttempts};
 use crate::position_file::PositionFile;
-use crate::reported::{self, ReportStats};
-use crate::scrub::{ScrubPosition, ScrubStats, scrub_batch};
+use crate::reported;
+use crate::scrub::{ScrubPosition, scrub_batch};
+use crate::shard_reader::extent_at;
+use crate::stats::{HealStats, ScrubStats};
 use crate::testing::{ROOT, TestCluster};
 
 const PATIENCE: Duration = Duration::from_secs(600);
@@ -162,7 +164,7 @@ fn a_scrub_finds_damaged_blocks_and_has_them_made_again() {
     assert_eq!(scrub(&cluster).damaged, 0);
 }
 
-fn reported(cluster: &TestCluster, attempts: &mut RecentAttempts, at_s: u64) -> ReportStats {
+fn reported(cluster: &TestCluster, attempts: &mut RecentAttempts, at_s: u64) -> ScrubStats {
     run(reported::round(
         cluster,
         &cluster.servers_with_damage(),
@@ -186,7 +188,7 @@ fn what_readers_found_damaged_is_made_again() {
     let file = cluster.write(ROOT, "f");
     let before = cluster.blocks(file);
     let mut attempts = RecentAttempts::default();
-    assert_eq!(reported(&cluster, &mut attempts, 0), ReportStats::default());
+    assert_eq!(reported(&cluster, &mut attempts, 0), ScrubStats::default());
     for bad in &before[1..] {
         cluster.rotten.borrow_mut().insert(bad.block);
         cluster.reported.borrow_mut().push(report(file, bad));
@@ -200,7 +202,7 @@ fn what_readers_found_damaged_is_made_again() {
     let changes = cluster.changes.get();
     for at_s in [10, 100] {
         let again = reported(&cluster, &mut attempts, at_s);
-        assert_eq!(again, ReportStats::default());
+        assert_eq!(again, ScrubStats::default());
     }
     assert_eq!(cluster.changes.get(), changes);
     collect(&cluster);
@@ -226,7 +228,7 @@ fn a_report_that_is_not_true_changes_nothing() {
     ]);
     let (changes, mut attempts) = (cluster.changes.get(), RecentAttempts::default());
     let stats = reported(&cluster, &mut attempts, 0);
-    assert_eq!(stats, ReportStats::default());
+    assert_eq!(stats, ScrubStats::default());
     assert_eq!(cluster.changes.get(), changes);
     // A false report about the owner does not hide the true one.
     cluster.reported.borrow_mut().push(report(other, &bad));

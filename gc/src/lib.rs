@@ -24,6 +24,9 @@
 //!
 //! **Invariant:** memory and concurrent requests are bounded. The next pass does the rest.
 
+// The collector runs on one thread, so its futures need not be `Send`.
+#![allow(async_fn_in_trait)]
+
 mod ageing;
 mod args;
 mod background;
@@ -47,6 +50,7 @@ mod reported;
 mod review;
 mod run;
 mod scrub;
+mod shard_reader;
 mod shard_visit;
 mod snapshots;
 mod stats;
@@ -54,11 +58,12 @@ mod transients;
 
 pub use args::Args;
 pub use cluster::{Cluster, Erasure};
-pub use heal::{HealMemory, HealStats, pass as heal_pass};
+pub use heal::{HealMemory, pass as heal_pass};
 pub use healer::HealCluster;
 pub use pass::{PassMemory, PassResult, run as pass};
 pub use run::main;
-pub use stats::PassStats;
+pub use shard_reader::ShardReader;
+pub use stats::{HealStats, PassStats};
 
 #[cfg(test)]
 mod content_tests;

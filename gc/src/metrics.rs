@@ -3,10 +3,7 @@
 use eggs_obs::metric_table;
 use eggs_proto::work::{WorkKind, WorkProgress};
 
-use crate::heal::HealStats;
-use crate::reported::ReportStats;
-use crate::scrub::ScrubStats;
-use crate::stats::PassStats;
+use crate::stats::{HealStats, PassStats, ScrubStats};
 
 metric_table! {
     /// The metrics of `eggsgc`.
@@ -24,16 +21,16 @@ metric_table! {
         blocks_left: Gauge = "eggs_gc_waiting_blocks",
             "Blocks that the last pass could not erase";
         waiting: Gauge = "eggs_gc_waiting_directories",
-            "Removed directories that wait for what is in them";
-        healed_blocks: Counter = "eggs_gc_healed_blocks_total", "Blocks made again";
-        healed_bytes: Counter = "eggs_gc_healed_bytes_total", "Bytes of blocks made again";
+            "Removed directories that still contain old versions";
+        healed_blocks: Counter = "eggs_gc_healed_blocks_total", "Blocks rebuilt";
+        healed_bytes: Counter = "eggs_gc_healed_bytes_total", "Bytes of blocks rebuilt";
         heal_failures: Counter = "eggs_gc_heal_failures_total", "Attempts to heal that failed";
         files_to_heal: Gauge = "eggs_gc_files_to_heal",
             "Files with missing blocks or blocks on lost disks, before the last pass of this process";
         unhealed: Gauge = "eggs_gc_unhealed_blocks",
-            "Blocks that are missing or lost and wait for room or for others";
+            "Lost blocks that wait for free space, or for unreachable disks";
         beyond: Gauge = "eggs_gc_extents_beyond_repair",
-            "Extents of which the last look found too little left";
+            "Extents with too few blocks left to rebuild them";
         scrubbed_bytes: Counter = "eggs_gc_scrubbed_bytes_total", "Bytes of blocks verified on their disks";
         reported: Counter = "eggs_gc_reported_blocks_total",
             "Blocks that readers reported and that were found damaged";
@@ -81,7 +78,7 @@ impl GcMetrics {
     }
 
     /// Adds the statistics of healing reported damage.
-    pub fn reported(&self, stats: &ReportStats) {
+    pub fn reported(&self, stats: &ScrubStats) {
         self.reported.inc_by(stats.damaged);
         self.damaged.inc_by(stats.damaged);
         self.count_healed(&stats.healed);

@@ -2,19 +2,17 @@
 
 use std::time::Instant;
 
-use eggs_client::ClientError;
 use eggs_proto::shard::{ChangeCounts, Usage};
-use eggs_proto::{Checksum, GroupId, SHARD_COUNT, ShardId, encode};
+use eggs_proto::{Checksum, SHARD_COUNT, ShardId, encode};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::planning::{InheritanceVersion, PassFacts, ShardMemory};
-use crate::shard_visit::{PassContext, usage, visit};
+use crate::shard_reader::read_usages;
+use crate::shard_visit::{PassContext, visit};
 use crate::stats::PassStats;
 
-/// Shards that are asked for their counters at the same time.
-const USAGE_PARALLEL: usize = 16;
 /// Shards that are visited at the same time.
 const VISITS_PARALLEL: usize = 8;
 
@@ -41,28 +39,17 @@ pub struct PassResult {
     pub is_complete: bool,
 }
 
-/// The error for a reply that does not fit the request.
-pub(crate) fn unexpected_reply(shard: ShardId) -> ClientError {
-    ClientError::Protocol {
-        what: GroupId::of_shard(shard).to_string(),
-    }
-}
-
 /// Runs one pass over all shards.
 pub async fn run(cluster: &impl Cluster, memory: &mut PassMemory) -> PassResult {
     let started = Instant::now();
     let mut stats = PassStats::default();
     let mut usages: Vec<Option<Usage>> = vec![None; SHARD_COUNT];
-    let mut answers = stream::iter(ShardId::all())
-        .map(|shard| async move { (shard, usage(cluster, shard).await) })
-        .buffer_unordered(USAGE_PARALLEL);
-    while let Some((shard, answer)) = answers.next().await {
+    for (shard, answer) in read_usages(cluster).await {
         match answer {
             Ok(usage) => usages[usize::from(shard.0)] = Some(usage),
             Err(error) => stats.fail(error),
         }
     }
-    drop(answers);
     let known = usages.iter().zip(&memory.shards);
     let changed = known
         .filter_map(|(usage, memory)| Some(memory.is_outdated(usage.as_ref()?)))

@@ -4,7 +4,6 @@
 //! linked file or a draft on the reporting service, and if a further check finds it damaged.
 
 use std::collections::BTreeMap;
-use std::ops::AddAssign;
 use std::time::Duration;
 
 use eggs_client::{ClientError, marks_for};
@@ -14,30 +13,16 @@ use eggs_proto::{
 };
 use futures::{StreamExt, stream};
 
-use crate::heal::{HealStats, heal_blocks};
-use crate::healer::{BlockCondition, ScrubCluster, extent_at, is_outdated};
+use crate::heal::heal_blocks;
+use crate::healer::{BlockCondition, ScrubCluster};
 use crate::planning::{RecentAttempts, ReportedExtent};
+use crate::shard_reader::{extent_at, is_outdated};
+use crate::stats::ScrubStats;
 
 /// Processes that are asked at the same time.
 const ASKED_AT_ONCE: usize = 32;
 /// Extents that are healed at the same time. Each one is in memory.
 const PARALLEL: usize = 4;
-
-/// Statistics of a round.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ReportStats {
-    /// Number of damaged blocks.
-    pub damaged: u64,
-    /// Statistics of their healing.
-    pub healed: HealStats,
-}
-
-impl AddAssign for ReportStats {
-    fn add_assign(&mut self, other: Self) {
-        self.damaged += other.damaged;
-        self.healed += other.healed;
-    }
-}
 
 /// Asks the block servers that have reported damage for their lists, and heals what is due. `now`
 /// is measured from any fixed moment.
@@ -46,8 +31,8 @@ pub(crate) async fn round(
     servers: &[NodeId],
     attempts: &mut RecentAttempts,
     now: Duration,
-) -> ReportStats {
-    let mut stats = ReportStats::default();
+) -> ScrubStats {
+    let mut stats = ScrubStats::default();
     if servers.is_empty() {
         return stats;
     }
@@ -65,7 +50,8 @@ pub(crate) async fn round(
         .map(|extent| heal_reported(healer, extent))
         .buffer_unordered(PARALLEL);
     while let Some(part) = healing.next().await {
-        stats += part;
+        stats.damaged += part.damaged;
+        stats.healed += part.healed;
     }
     stats
 }
@@ -86,7 +72,7 @@ pub(crate) fn one_service_of_each_process(map: &ClusterMap) -> BTreeMap<NodeId, 
     chosen
 }
 
-async fn heal_reported(healer: &impl ScrubCluster, reported: &ReportedExtent) -> ReportStats {
+async fn heal_reported(healer: &impl ScrubCluster, reported: &ReportedExtent) -> ScrubStats {
     let is_reported = |block: &ExtentBlock| {
         let same = |told: &DamagedBlock| (told.service, told.block) == (block.service, block.block);
         reported.blocks.iter().any(same)
@@ -101,8 +87,8 @@ pub(crate) async fn heal_damaged(
     file: InodeId,
     offset: u64,
     is_suspect: impl Fn(&ExtentBlock) -> bool,
-) -> ReportStats {
-    let mut stats = ReportStats::default();
+) -> ScrubStats {
+    let mut stats = ScrubStats::default();
     let found = extent_at(healer, file, offset).await;
     let Ok(Some(extent)) = found.map_err(|error| stats.healed.fail(error)) else {
         return stats;
@@ -134,7 +120,7 @@ pub(crate) async fn heal_damaged(
     let damaged: Vec<u8> = numbered.map(|(index, _)| index).collect();
     stats.damaged = damaged.len() as u64;
     if let Some(marks) = marks_for(file, offset, &checked) {
-        tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; healing them");
+        tracing::warn!(%file, offset, blocks = ?damaged, "blocks are damaged; rebuilding them");
         let marked = async {
             healer.mark(marks).await?;
             for (block, _) in checked.iter().filter(|one| is_damaged(one)) {

@@ -12,7 +12,6 @@ use std::time::Duration;
 use eggs_client::{Client, ClientError};
 use eggs_proto::location::{DiskReview, ReviewProgress};
 use eggs_proto::registry::ListReviews;
-use eggs_proto::shard::ShardQuery;
 use eggs_proto::{
     BlockServiceId, BlockState, Epoch, Extent, ExtentBlock, ExtentBody, InodeId, ShardId,
 };
@@ -20,11 +19,13 @@ use futures::{StreamExt as _, stream};
 
 use crate::Args;
 use crate::control::WorkControl;
-use crate::heal::{HealStats, heal_blocks};
-use crate::healer::{BlockCondition, RemoteHealCluster, ScrubCluster, extents, files};
+use crate::heal::heal_blocks;
+use crate::healer::{BlockCondition, RemoteHealCluster, ScrubCluster};
 use crate::metrics::GcMetrics;
 use crate::planning::{blocks_of, crowded_block};
 use crate::reported::heal_damaged;
+use crate::shard_reader::{InodeList, read_extents};
+use crate::stats::HealStats;
 
 /// Time between questions to the registry. It exceeds the age of a shard's map, so after one such
 /// pause no shard places blocks by the old failure domains.
@@ -119,20 +120,11 @@ pub(crate) async fn review_shard(
     if let Some(known) = known {
         left = review_files(healer, review, known, stats).await;
     } else {
-        let mut after = None;
-        loop {
-            let query = ShardQuery::FilesOnService {
-                service: review.service,
-                after,
-                limit: PAGE,
-            };
-            let (page, more) = files(healer, shard, query).await?;
-            after = page.last().copied().filter(|_| more);
+        let mut pages = InodeList::FilesOn(review.service).pages(shard, PAGE);
+        while pages.has_more {
+            let page = pages.read_next(healer).await?;
             left.extend(review_files(healer, review, page, stats).await);
             left.truncate(room + 1);
-            if after.is_none() {
-                break;
-            }
         }
     }
     let is_done = left.is_empty();
@@ -177,8 +169,8 @@ async fn review_file(
 ) -> Result<bool, ClientError> {
     let (mut next, mut is_in_order) = (Some(0), true);
     while let Some(offset) = next {
-        let (page, more) = extents(healer, file, offset).await?;
-        next = page.last().map(Extent::end).filter(|_| more);
+        let (page, rest) = read_extents(healer, file, offset).await?;
+        next = rest;
         if review.is_behind {
             is_in_order &= heal_absent(healer, review.service, file, &page, stats).await;
         }

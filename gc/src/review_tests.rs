@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use eggs_proto::location::DiskReview;
 use eggs_proto::{BlockServiceId, Epoch, InodeId, ServiceState, ShardId};
 
-use crate::heal::HealStats;
 use crate::review::{UnfinishedFiles, review_shard};
+use crate::stats::HealStats;
 use crate::testing::{ROOT, TestCluster};
 
 /// Reviews the shard of the root. Returns whether it is done, and the number of healed blocks.

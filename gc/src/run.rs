@@ -106,8 +106,9 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
             },
         }
     };
-    let result = Box::pin(until_stopped(&stop, work)).await;
-    result
+    // The work may stop at any point, because every request may be repeated.
+    let result = Box::pin(stop.run_until_cancelled(work)).await;
+    result.unwrap_or(Ok(()))
 }
 
 /// Starts `work` again after each recovery, with new connections. What it has learned from a lost
@@ -129,18 +130,6 @@ async fn in_each_founding(
     }
 }
 
-/// Stops `work` at any point. This is safe because every request may be repeated.
-async fn until_stopped(
-    stop: &CancellationToken,
-    work: impl Future<Output = anyhow::Result<()>>,
-) -> anyhow::Result<()> {
-    tokio::select! {
-        biased;
-        () = stop.cancelled() => Ok(()),
-        result = work => result,
-    }
-}
-
 /// Waits for the registry, because the processes of a cluster start in any order.
 async fn connect(config: ClientConfig) -> anyhow::Result<Client> {
     let mut complained = false;
@@ -152,7 +141,7 @@ async fn connect(config: ClientConfig) -> anyhow::Result<Client> {
             }
             Err(error) if !complained => {
                 complained = true;
-                tracing::warn!(%error, "the registry cannot be reached yet; trying on");
+                tracing::warn!(%error, "cannot connect to the registry; retrying");
             }
             Err(_) => {}
         }
@@ -197,7 +186,11 @@ async fn collect_loop(
         // Log only the first failure in a row.
         if let (Some(failure), false) = (&stats.failure, complained) {
             let failures = stats.failures;
-            tracing::warn!(failures, failure, "a pass was incomplete; trying again");
+            tracing::warn!(
+                failures,
+                failure,
+                "garbage collection failed in part; retrying"
+            );
         }
         complained = stats.failures > 0;
         tokio::time::sleep(pace.pause(&facts)).await;

@@ -11,7 +11,6 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
     BlockServiceId, BlockState, Extent, ExtentBlock, ExtentBody, InodeId, LOCATE_BLOCKS_MAX,
     SHARD_COUNT, ShardId,
@@ -19,10 +18,11 @@ use eggs_proto::{
 use futures::{StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 
-use crate::control::WorkControl;
-use crate::heal::HealStats;
-use crate::healer::{BlockCondition, ScrubCluster, extents, files};
+use crate::control::{SCRUB_MB_PER_S_MIN, WorkControl};
+use crate::healer::{BlockCondition, ScrubCluster};
 use crate::reported::heal_damaged;
+use crate::shard_reader::{InodeList, read_extents, read_usage};
+use crate::stats::ScrubStats;
 
 /// Files per query.
 const PAGE: u32 = 64;
@@ -36,27 +36,11 @@ const DISKS_PARALLEL: usize = 8;
 /// Bytes that each file adds to those of its blocks, so that the rate also limits small files.
 const FILE_BYTES: u64 = 4096;
 
-/// The least rate that the scrub chooses by itself.
-pub(crate) const MB_PER_S_MIN: u64 = 10;
-
 /// The bytes per second that verify `bytes` in two thirds of the period. The rest is for growth,
 /// pauses and the bytes that each file adds. A period counts as at least an hour.
 pub(crate) fn rate_for(bytes: u64, period: std::time::Duration) -> u64 {
     let seconds = period.as_secs().max(3600) / 3 * 2;
-    (bytes / seconds).max(MB_PER_S_MIN * 1_000_000)
-}
-
-/// Statistics of a part of the scrub.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ScrubStats {
-    /// Number of verified blocks.
-    pub blocks: u64,
-    /// Bytes of verified blocks.
-    pub bytes: u64,
-    /// Number of damaged blocks.
-    pub damaged: u64,
-    /// Statistics of their healing.
-    pub healed: HealStats,
+    (bytes / seconds).max(SCRUB_MB_PER_S_MIN * 1_000_000)
 }
 
 /// The position of the scrub.
@@ -93,9 +77,9 @@ pub(crate) async fn bytes_from(healer: &impl ScrubCluster, position: ScrubPositi
         .skip(position.shard)
         .filter(|shard| healer.is_mine(*shard))
     {
-        match healer.query(shard, ShardQuery::Usage).await {
-            Ok(ShardReply::Usage(usage)) => bytes += usage.physical_bytes,
-            Ok(_) | Err(_) => break,
+        match read_usage(healer, shard).await {
+            Ok(usage) => bytes += usage.physical_bytes,
+            Err(_) => break,
         }
     }
     bytes
@@ -155,19 +139,16 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
         let Some(shard) = shard.filter(|shard| self.healer.is_mine(*shard)) else {
             return Ok(position.next_shard());
         };
-        let query = ShardQuery::VisitFiles {
-            after: position.after.and_then(|raw| InodeId::try_from(raw).ok()),
-            limit: PAGE,
-        };
-        let (page, more) = files(self.healer, shard, query).await?;
-        for file in &page {
+        let mut pages = InodeList::Files.pages(shard, PAGE);
+        pages.after = position.after.and_then(|raw| InodeId::try_from(raw).ok());
+        for file in pages.read_next(self.healer).await? {
             if self.items >= BATCH_ITEMS {
                 return Ok(position);
             }
-            self.add_file(*file).await?;
+            self.add_file(file).await?;
             position.after = Some(file.get());
         }
-        Ok(if more && !page.is_empty() {
+        Ok(if pages.has_more {
             position
         } else {
             position.next_shard()
@@ -184,8 +165,8 @@ impl<H: ScrubCluster> ScrubBatch<'_, H> {
                 self.sweep().await;
                 swept = self.items;
             }
-            let (page, more) = extents(self.healer, file, offset).await?;
-            next = page.last().map(Extent::end).filter(|_| more);
+            let (page, rest) = read_extents(self.healer, file, offset).await?;
+            next = rest;
             page.iter().for_each(|extent| self.add_extent(file, extent));
         }
         Ok(())

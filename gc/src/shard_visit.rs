@@ -1,25 +1,17 @@
 //! The visit of one shard during a pass.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{AdvanceTime, ShardQuery, ShardReply, Usage};
+use eggs_proto::shard::{AdvanceTime, Usage};
 use eggs_proto::{ShardId, Time};
 
 use crate::cluster::Cluster;
 use crate::directories::DirectoryCache;
 use crate::garbage::SilentServices;
-use crate::pass::unexpected_reply;
 use crate::planning::{ExpiryFacts, InheritanceVersion, ShardMemory};
+use crate::shard_reader::read_usage;
 use crate::snapshots::ExpirySearch;
 use crate::stats::PassStats;
 use crate::{garbage, transients};
-
-/// Reads the counters of a shard.
-pub(crate) async fn usage(cluster: &impl Cluster, shard: ShardId) -> Result<Usage, ClientError> {
-    match cluster.query(shard, ShardQuery::Usage).await? {
-        ShardReply::Usage(usage) => Ok(usage),
-        _ => Err(unexpected_reply(shard)),
-    }
-}
 
 /// Returns the steady time that the shard has logged, which determines ages. It stands still on an
 /// idle shard, so this advances it when needed.
@@ -33,7 +25,7 @@ async fn logged_time(
         return Ok(known.logged);
     }
     cluster.change(shard, AdvanceTime).await?;
-    let advanced = usage(cluster, shard).await?;
+    let advanced = read_usage(cluster, shard).await?;
     // The collector's own change is no reason for another visit.
     memory.changed = Some(advanced.changed);
     Ok(advanced.logged)

@@ -1,8 +1,7 @@
 //! Statistics of a collection pass.
 
 use std::ops::AddAssign;
-
-use eggs_client::ClientError;
+use std::time::Duration;
 
 /// Statistics of a pass or a part of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,14 +34,6 @@ impl PassStats {
         self.files + self.drafts + self.snapshots + self.directories + self.blocks > 0
     }
 
-    /// Counts the result of [`crate::drafts::end`].
-    pub(crate) fn note_draft(&mut self, result: Result<bool, ClientError>) {
-        match result {
-            Ok(ended) => self.drafts += u64::from(ended),
-            Err(error) => self.fail(error),
-        }
-    }
-
     /// Counts a failure.
     pub fn fail(&mut self, failure: impl ToString) {
         self.failures += 1;
@@ -63,4 +54,72 @@ impl AddAssign for PassStats {
         self.failures += other.failures;
         self.failure = self.failure.take().or(other.failure);
     }
+}
+
+/// Intervals until the next attempt if all blocks wait for space or for other blocks.
+const REST_INTERVALS: u32 = 8;
+
+/// Statistics of healing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct HealStats {
+    /// Files that had missing blocks, or blocks on lost disks, before the pass.
+    pub files: u64,
+    /// Number of healed blocks.
+    pub blocks: u64,
+    /// Bytes of healed blocks.
+    pub bytes: u64,
+    /// Blocks that wait for space, or for unreachable blocks of their extent.
+    pub waiting: u64,
+    /// Extents with too few blocks left.
+    pub beyond: u64,
+    /// Whether the pass ended early.
+    pub unfinished: bool,
+    /// Number of failed requests.
+    pub failures: u64,
+    /// Description of the first failure.
+    pub failure: Option<String>,
+}
+
+impl HealStats {
+    pub(crate) fn fail(&mut self, failure: impl ToString) {
+        self.failures += 1;
+        self.failure.get_or_insert_with(|| failure.to_string());
+    }
+
+    /// The pause after the pass. It is longer if all lost blocks wait for space or other blocks.
+    pub fn pause(&self, interval: Duration) -> Duration {
+        if self.unfinished {
+            Duration::ZERO
+        } else if self.blocks == 0 && self.waiting + self.failures > 0 {
+            interval * REST_INTERVALS
+        } else {
+            interval
+        }
+    }
+}
+
+impl AddAssign for HealStats {
+    fn add_assign(&mut self, other: Self) {
+        self.files += other.files;
+        self.blocks += other.blocks;
+        self.bytes += other.bytes;
+        self.waiting += other.waiting;
+        self.beyond += other.beyond;
+        self.unfinished |= other.unfinished;
+        self.failures += other.failures;
+        self.failure = self.failure.take().or(other.failure);
+    }
+}
+
+/// Statistics of verifying blocks, in the scrub or after reports of damage.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ScrubStats {
+    /// Number of verified blocks.
+    pub blocks: u64,
+    /// Bytes of verified blocks.
+    pub bytes: u64,
+    /// Number of damaged blocks.
+    pub damaged: u64,
+    /// Statistics of their healing.
+    pub healed: HealStats,
 }

@@ -30,6 +30,7 @@ use eggs_shard::{PrepareContext, QueryContext, ShardMachine, finish, prepare, qu
 use crate::cluster::{Cluster, Erasure};
 use crate::healer::{BlockCondition, HealCluster, ScrubCluster};
 use crate::planning::{RepairShare, is_shard_of};
+use crate::shard_reader::ShardReader;
 
 pub const ROOT: InodeId = InodeId::ROOT;
 const SERVICES: u64 = 8;
@@ -588,10 +589,6 @@ impl TestCluster {
 
 /// No blocks are stored here, so healing one only signs the proof.
 impl HealCluster for TestCluster {
-    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
-        Cluster::query(self, shard, query).await
-    }
-
     fn map(&self) -> Arc<ClusterMap> {
         Arc::new(self.map.borrow().clone())
     }
@@ -675,11 +672,7 @@ impl ScrubCluster for TestCluster {
     }
 }
 
-impl Cluster for TestCluster {
-    fn is_mine(&self, shard: ShardId) -> bool {
-        is_shard_of(&self.map.borrow(), self.node.get(), shard)
-    }
-
+impl ShardReader for TestCluster {
     async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
         self.be_interrupted();
         self.queries.set(self.queries.get() + 1);
@@ -688,6 +681,12 @@ impl Cluster for TestCluster {
             return Err(ClientError::Deadline { what });
         }
         Ok(self.read(shard, &query)?)
+    }
+}
+
+impl Cluster for TestCluster {
+    fn is_mine(&self, shard: ShardId) -> bool {
+        is_shard_of(&self.map.borrow(), self.node.get(), shard)
     }
 
     async fn any_change(

@@ -1,14 +1,14 @@
 //! Destroys transient files after their deadline, and ends drafts.
 
 use eggs_client::ClientError;
-use eggs_proto::shard::{DestroyTransient, ShardQuery, ShardReply};
+use eggs_proto::cdc::EntryName;
+use eggs_proto::shard::{DestroyTransient, ShardQuery, ShardReply, TransientInfo};
 use eggs_proto::{InodeId, Refusal, ShardId};
 use futures::{StreamExt, stream};
 
 use crate::cluster::Cluster;
-use crate::drafts;
-use crate::pass::unexpected_reply;
 use crate::planning::ShardMemory;
+use crate::shard_reader::unexpected_reply;
 use crate::stats::PassStats;
 
 /// Files per query.
@@ -39,16 +39,10 @@ pub(crate) async fn destroy_expired(
         };
         let expired = transients.partition_point(|info| info.deadline <= now);
         after = transients.last().map(|info| (info.deadline, info.file));
-        let due = transients[..expired].iter();
-        let ends = due
-            .clone()
-            .filter_map(|info| Some(drafts::end(cluster, info.file, info.draft.as_ref()?)));
-        let mut ends = stream::iter(ends).buffer_unordered(PARALLEL);
-        while let Some(result) = ends.next().await {
-            memory.unfinished |= result.is_err();
-            stats.note_draft(result);
-        }
-        let files = due.filter(|info| info.draft.is_none());
+        let (due, failures) = (&transients[..expired], stats.failures);
+        end_drafts(cluster, due, stats).await;
+        memory.unfinished |= stats.failures > failures;
+        let files = due.iter().filter(|info| info.draft.is_none());
         let results: Vec<_> = stream::iter(files)
             .map(|info| destroy(cluster, info.file))
             .buffer_unordered(PARALLEL)
@@ -87,5 +81,42 @@ async fn destroy(cluster: &impl Cluster, file: InodeId) -> Result<(), ClientErro
         if progress.await?.finished {
             return Ok(());
         }
+    }
+}
+
+/// Ends the drafts among some expired files.
+pub(crate) async fn end_drafts(
+    cluster: &impl Cluster,
+    expired: &[TransientInfo],
+    stats: &mut PassStats,
+) {
+    let ends = expired
+        .iter()
+        .filter_map(|info| Some(end_draft(cluster, info.file, info.draft.as_ref()?)));
+    let mut ends = stream::iter(ends).buffer_unordered(PARALLEL);
+    while let Some(result) = ends.next().await {
+        match result {
+            Ok(ended) => stats.drafts += u64::from(ended),
+            Err(error) => stats.fail(error),
+        }
+    }
+}
+
+/// Ends a draft after its deadline. Returns false if it is not due or has ended by now.
+async fn end_draft(
+    cluster: &impl Cluster,
+    file: InodeId,
+    place: &EntryName,
+) -> Result<bool, ClientError> {
+    let ended = match destroy(cluster, file).await {
+        Err(ClientError::Refused(Refusal::NeedsCoordinator)) => {
+            cluster.set_aside(file, place.clone()).await
+        }
+        ended => ended,
+    };
+    match ended {
+        Ok(()) => Ok(true),
+        Err(ClientError::Refused(Refusal::Changed | Refusal::NotTransient)) => Ok(false),
+        Err(error) => Err(error),
     }
 }

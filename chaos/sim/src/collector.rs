@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use eggs_client::ClientError;
 use eggs_gc::planning::{PassFacts, PassSchedule};
-use eggs_gc::{Cluster, Erasure, PassMemory, PassResult};
+use eggs_gc::{Cluster, Erasure, PassMemory, PassResult, ShardReader};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest};
 use eggs_proto::cdc::{CdcOperation, EntryName};
@@ -70,7 +70,7 @@ pub(crate) async fn query(
 /// The simulated cluster as the collector sees it.
 struct Simulated(Client);
 
-impl Cluster for Simulated {
+impl ShardReader for Simulated {
     async fn query(&self, shard: ShardId, asked: ShardQuery) -> Result<ShardReply, ClientError> {
         let mut answer = query(&self.0, shard, asked).await;
         if let Ok(ShardReply::Usage(usage)) = &mut answer
@@ -81,7 +81,9 @@ impl Cluster for Simulated {
         }
         answer
     }
+}
 
+impl Cluster for Simulated {
     fn is_mine(&self, _: ShardId) -> bool {
         true
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use eggs_client::{ClientError, ExtentHealing, HealAction, HealEvent, Healed};
 use eggs_gc::planning::RepairShare;
-use eggs_gc::{HealCluster, HealStats};
+use eggs_gc::{HealCluster, HealStats, ShardReader};
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::registry::{GetMap, RegistryReply, TypedRequest as _};
 use eggs_proto::shard::{PlacedBlock, ShardQuery, ShardReply};
@@ -41,11 +41,13 @@ pub(crate) async fn heal_for_ever(client: Client) {
 /// The simulated cluster as the healer sees it.
 struct SimulatedHealer(Client);
 
-impl HealCluster for SimulatedHealer {
+impl ShardReader for SimulatedHealer {
     async fn query(&self, shard: ShardId, asked: ShardQuery) -> Result<ShardReply, ClientError> {
         query(&self.0, shard, asked).await
     }
+}
 
+impl HealCluster for SimulatedHealer {
     fn map(&self) -> Arc<ClusterMap> {
         let client = &self.0;
         let map = client.sim.with(|world| {

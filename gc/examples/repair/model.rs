@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use eggs_client::{ClientError, Healed};
 use eggs_gc::HealCluster;
+use eggs_gc::ShardReader;
 use eggs_gc::planning::{HealTraffic, RepairShare, blocks_of};
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{
@@ -231,7 +232,7 @@ pub struct ModelCollector<'a> {
     pub queues: [JobQueue; 2],
 }
 
-impl HealCluster for ModelCollector<'_> {
+impl ShardReader for ModelCollector<'_> {
     async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError> {
         let cluster = self.cluster;
         cluster.clock.until(cluster.clock.now() + REQUEST_US).await;
@@ -264,7 +265,9 @@ impl HealCluster for ModelCollector<'_> {
             other => panic!("the model has no answer to {other:?}"),
         })
     }
+}
 
+impl HealCluster for ModelCollector<'_> {
     fn map(&self) -> Arc<ClusterMap> {
         self.cluster.map.clone()
     }

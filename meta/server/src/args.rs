@@ -1,7 +1,6 @@
 //! Command line arguments of both servers, and their main functions.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -9,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use clap::Parser;
+use clap::builder::RangedU64ValueParser;
 use eggs_proto::{NodeId, PLACES, ProcessRole};
 use eggs_raft::{Limits, Timing};
 use eggs_rpc::Credentials;
@@ -25,52 +25,51 @@ const CACHE_MB_MAX: usize = 1 << 20;
 #[derive(Clone, Debug, Parser)]
 #[command(version, about = "A metadata server of EggsFS")]
 pub struct ServerArgs {
-    /// Number of this server among those of its kind, from 0
+    /// Number of this server among the shard servers, or among the CDC servers, counted from 0
     #[arg(long)]
     pub id: u32,
-    /// Directory for all data
+    /// Directory for the metadata and the Raft logs of this server
     #[arg(long)]
     pub dir: PathBuf,
     /// Address to listen on
     #[arg(long)]
     pub listen: SocketAddr,
-    /// All servers of this kind with their addresses, this one included: 0=ADDR,1=ADDR,...
+    /// All servers that run this program, including this one: 0=ADDR,1=ADDR,...
     #[arg(long, value_delimiter = ',', required = true, value_parser = parse_peer)]
     pub peers: Vec<(u32, SocketAddr)>,
-    /// Start without replicas, until `eggscli meta` moves some here. Without this option, --peers
-    /// are the first members
+    /// Join an existing cluster without replicas; `eggscli meta` then moves replicas here. Without
+    /// this option, the servers in --peers are the initial members of each Raft group
     #[arg(long)]
     pub join: bool,
-    /// If --dir is empty and another directory has used the name of this server, treat the disk as
-    /// lost after this time. The server is then rebuilt from its peers under a new name. Without
-    /// this option it does not start, because the disk may just not be mounted. A damaged directory
-    /// is always rebuilt
+    /// If this server has run before and --dir is now empty, wait SECONDS and then rebuild it from
+    /// its peers under a new name. Without this option the server refuses to start, because its
+    /// disk may just not be mounted. A damaged directory is always rebuilt
     #[arg(long, value_name = "SECONDS")]
     pub rebuild_empty_after: Option<u32>,
-    /// Addresses of the registry, by number
+    /// Addresses of the registry servers in the order of their ids, separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
     pub registry: Vec<SocketAddr>,
-    /// File with the credential of this process, which replaces it at each renewal
+    /// File with the credential of this process. The process rewrites it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
     /// Address for /metrics and /health
     #[arg(long)]
     pub http: Option<SocketAddr>,
-    /// Number of threads for requests
+    /// Number of threads that serve requests
     #[arg(long, default_value = "1")]
     pub threads: std::num::NonZeroUsize,
-    /// Milliseconds between heartbeats of leaders. All servers of this kind need the same value
+    /// Milliseconds between Raft heartbeats. All servers in --peers need the same value
     #[arg(long, default_value_t = HEARTBEAT_MS)]
     pub heartbeat_ms: u64,
-    /// Seconds between two comparisons of a group's replicas. All files of the state are also read
-    /// this often
+    /// Seconds between consistency checks, which compare the replicas of each Raft group and read
+    /// all database files
     #[arg(long, env = "EGGS_CHECK_SECONDS", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     pub check_seconds: u64,
     /// Size of the RocksDB block cache in megabytes, allocated as needed; by default 1/96 of
     /// the machine's memory, at least 64
-    #[arg(long, default_value_t = default_cache_mb(), hide_default_value = true, value_parser = cache_mb)]
+    #[arg(long, default_value_t = default_cache_mb(), hide_default_value = true, value_parser = RangedU64ValueParser::<usize>::from(4..=CACHE_MB_MAX as u64))]
     pub cache_mb: usize,
-    /// Most connections of clients [default: one for each 256 KiB of memory, at least 16384]
+    /// Maximum number of client connections [default: one per 256 KiB of memory, at least 16384]
     #[arg(long, value_name = "N")]
     pub connections_max: Option<std::num::NonZeroUsize>,
     /// Options of the log
@@ -130,17 +129,6 @@ fn default_cache_mb() -> usize {
     ((eggs_rpc::machine_memory_bytes() >> 20) / SHARE).clamp(least, CACHE_MB_MAX)
 }
 
-fn cache_mb(text: &str) -> Result<usize, String> {
-    const LEAST: usize = 4;
-    let value = text
-        .parse()
-        .map_err(|_| format!("{text:?} is not a number of megabytes"))?;
-    match value {
-        LEAST..=CACHE_MB_MAX => Ok(value),
-        _ => Err(format!("has to be between {LEAST} and {CACHE_MB_MAX}")),
-    }
-}
-
 fn parse_peer(text: &str) -> Result<(u32, SocketAddr), String> {
     let (id, address) = text
         .split_once('=')
@@ -166,14 +154,11 @@ pub fn main_cdc() -> ExitCode {
 }
 
 /// Runs a server until it ends. If it cannot start, prints one sentence to standard error.
-fn main<F>(
+fn main(
     program: &'static str,
     role: ProcessRole,
-    start: impl FnOnce(ServerConfig) -> F,
-) -> ExitCode
-where
-    F: Future<Output = anyhow::Result<RunningServer>>,
-{
+    start: impl AsyncFnOnce(ServerConfig) -> anyhow::Result<RunningServer>,
+) -> ExitCode {
     let args: ServerArgs = eggs_obs::parse_options(program);
     eggs_obs::run_program(program, args.log, Some(args.threads), async |signal| {
         let config = args.into_config(role)?;

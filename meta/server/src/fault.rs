@@ -17,10 +17,8 @@ pub(crate) struct FaultBox {
 impl FaultBox {
     /// Reports a fault. Returns the error for the client.
     pub fn report(&self, fault: &Fault) -> CallError {
-        let mut first = self.first.lock();
-        first.get_or_insert_with(|| fault.to_string());
-        self.met.notify_one();
-        CallError::Unavailable("this replica has met a fault and stops".into())
+        self.end(fault.to_string());
+        CallError::Unavailable("this server stops because of a storage fault".into())
     }
 
     /// Ends the process for another reason.

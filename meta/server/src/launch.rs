@@ -144,16 +144,15 @@ impl ProcessParts {
         let credentials = self.config.credentials.clone();
         let router = program.router.clone();
         let server = Server::bind(self.config.listen, credentials, limits, router)
-            .context("choose another address with --listen, or stop what uses this one")?
+            .context("choose another address with --listen, or stop the process that uses it")?
             .metered(self.meter.clone());
-        let http = match self.config.http {
-            Some(address) => Some(
-                http::HttpServer::bind(address)
-                    .await
-                    .context("choose another address with --http, or stop what uses this one")?,
-            ),
-            None => None,
-        };
+        let http =
+            match self.config.http {
+                Some(address) => Some(http::HttpServer::bind(address).await.context(
+                    "choose another address with --http, or stop the process that uses it",
+                )?),
+                None => None,
+            };
         eggs_obs::notify_started();
         // The future has a deeply nested type. Without boxing, a program that starts several
         // servers exceeds the compiler's recursion limit.
@@ -234,7 +233,7 @@ impl ProcessParts {
             Err(error) => {
                 self.health.set_dead();
                 self.host.give_up_rotten_store(&error.to_string());
-                tracing::error!(%error, node = %node.id(), "fault");
+                tracing::error!(%error, node = %node.id(), "stopping after a fault");
             }
         }
         self.stop.cancel();

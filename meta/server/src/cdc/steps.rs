@@ -51,7 +51,7 @@ impl ShardCaller {
         };
         if !wait.complained && began.elapsed() >= COMPLAIN_AFTER {
             wait.complained = true;
-            tracing::warn!(shard = %call.shard, last, "a step has no definite reply from its shard yet");
+            tracing::warn!(shard = %call.shard, last, "a transaction waits for a shard that does not answer");
         }
         DriverEvent::NotAnswered
     }

@@ -1,0 +1,148 @@
+//! Reads of shards, page by page. Collection, repair and all other work share them.
+
+use eggs_client::ClientError;
+use eggs_proto::shard::{ShardQuery, ShardReply, Usage};
+use eggs_proto::{BlockServiceId, Extent, GroupId, InodeId, ShardId};
+use futures::{StreamExt as _, stream};
+
+use crate::planning::blocks_of;
+
+const EXTENTS_PER_QUERY: u32 = 64;
+/// Shards that are asked for their counters at the same time.
+const USAGE_PARALLEL: usize = 16;
+
+/// Answers queries to shards. Tests and the simulation implement it in memory.
+pub trait ShardReader {
+    /// Performs a linearizable read.
+    async fn query(&self, shard: ShardId, query: ShardQuery) -> Result<ShardReply, ClientError>;
+}
+
+/// The error for a reply that does not fit the request.
+pub(crate) fn unexpected_reply(shard: ShardId) -> ClientError {
+    ClientError::Protocol {
+        what: GroupId::of_shard(shard).to_string(),
+    }
+}
+
+/// Reads the counters of a shard.
+pub(crate) async fn read_usage(
+    shards: &impl ShardReader,
+    shard: ShardId,
+) -> Result<Usage, ClientError> {
+    let reply = shards.query(shard, ShardQuery::Usage).await?;
+    reply.try_into().map_err(|_| unexpected_reply(shard))
+}
+
+/// Reads the counters of all shards, in any order.
+pub(crate) async fn read_usages(
+    shards: &impl ShardReader,
+) -> Vec<(ShardId, Result<Usage, ClientError>)> {
+    let read = async |shard| (shard, read_usage(shards, shard).await);
+    let reads = stream::iter(ShardId::all()).map(read);
+    reads.buffer_unordered(USAGE_PARALLEL).collect().await
+}
+
+/// A list of inodes that each shard keeps.
+#[derive(Clone, Copy)]
+pub(crate) enum InodeList {
+    Files,
+    FilesOn(BlockServiceId),
+    Directories,
+    SnapshotDirectories { since: Option<u64> },
+}
+
+/// A cursor in an [`InodeList`].
+pub(crate) struct InodePages {
+    list: InodeList,
+    shard: ShardId,
+    limit: u32,
+    pub after: Option<InodeId>,
+    pub has_more: bool,
+}
+
+impl InodeList {
+    pub const fn pages(self, shard: ShardId, limit: u32) -> InodePages {
+        InodePages {
+            list: self,
+            shard,
+            limit,
+            after: None,
+            has_more: true,
+        }
+    }
+}
+
+impl InodePages {
+    pub async fn read_next(
+        &mut self,
+        shards: &impl ShardReader,
+    ) -> Result<Vec<InodeId>, ClientError> {
+        let Self { after, limit, .. } = *self;
+        let query = match self.list {
+            InodeList::Files => ShardQuery::VisitFiles { after, limit },
+            InodeList::FilesOn(service) => ShardQuery::FilesOnService {
+                service,
+                after,
+                limit,
+            },
+            InodeList::Directories => ShardQuery::VisitDirectories { after, limit },
+            InodeList::SnapshotDirectories { since } => ShardQuery::VisitSnapshotDirectories {
+                after,
+                limit,
+                since,
+            },
+        };
+        let ShardReply::Inodes { inodes, more } = shards.query(self.shard, query).await? else {
+            return Err(unexpected_reply(self.shard));
+        };
+        self.after = inodes.last().copied();
+        self.has_more = more && self.after.is_some();
+        Ok(inodes)
+    }
+}
+
+/// Fetches a page of a file's extents from `offset` on, and the offset of the next page. Returns no
+/// extents if the file does not exist.
+pub(crate) async fn read_extents(
+    shards: &impl ShardReader,
+    file: InodeId,
+    offset: u64,
+) -> Result<(Vec<Extent>, Option<u64>), ClientError> {
+    let query = ShardQuery::Extents {
+        file,
+        offset,
+        limit: EXTENTS_PER_QUERY,
+        cookie: None,
+        version: None,
+    };
+    match shards.query(file.shard(), query).await {
+        Ok(ShardReply::Extents { extents, more, .. }) => {
+            let next = extents.last().map(Extent::end).filter(|_| more);
+            Ok((extents, next))
+        }
+        Ok(_) => Err(unexpected_reply(file.shard())),
+        Err(ClientError::Refused(_)) => Ok((Vec::new(), None)),
+        Err(error) => Err(error),
+    }
+}
+
+/// Fetches the extent that begins at `offset`, if it still exists.
+pub(crate) async fn extent_at(
+    shards: &impl ShardReader,
+    file: InodeId,
+    offset: u64,
+) -> Result<Option<Extent>, ClientError> {
+    let (page, _) = read_extents(shards, file, offset).await?;
+    Ok(page.into_iter().find(|extent| extent.offset == offset))
+}
+
+/// Returns true if the file no longer has these blocks at this offset. Its content has changed
+/// then, and the blocks may be erased, so a failure to read them is no damage.
+pub(crate) async fn is_outdated(shards: &impl ShardReader, file: InodeId, extent: &Extent) -> bool {
+    let ids = |extent| blocks_of(extent).iter().map(|block| block.block);
+    match &extent_at(shards, file, extent.offset).await {
+        Ok(Some(current)) => !ids(current).eq(ids(extent)),
+        Ok(None) => true,
+        Err(_) => false,
+    }
+}
