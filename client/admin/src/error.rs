@@ -2,8 +2,11 @@
 
 use std::fmt::Display;
 use std::io;
+use std::path::Path;
 
 use eggs_client::ClientError;
+use eggs_cluster::GroupError;
+use eggs_rpc::{BadCredential, CredentialsError};
 
 /// The result of an administrative operation.
 pub type AdminResult<T> = Result<T, AdminError>;
@@ -44,6 +47,37 @@ pub enum AdminError {
     InvalidArgument(String),
 }
 
+impl AdminError {
+    pub(crate) fn for_file(verb: &str, path: &Path, source: io::Error) -> Self {
+        let action = format!("{verb} {}", path.display());
+        Self::Io { action, source }
+    }
+
+    pub(crate) fn incomplete(cause: String) -> Self {
+        Self::Incomplete(cause + "; repeat the command to continue")
+    }
+}
+
+impl From<CredentialsError> for AdminError {
+    fn from(error: CredentialsError) -> Self {
+        Self::Rejected(error.to_string())
+    }
+}
+
+impl From<BadCredential> for AdminError {
+    fn from(error: BadCredential) -> Self {
+        Self::Rejected(error.to_string())
+    }
+}
+
+/// Returns from the function with [`AdminError::Rejected`] and a formatted message.
+macro_rules! reject {
+    ($($message:tt)*) => {
+        return Err($crate::error::AdminError::Rejected(format!($($message)*)))
+    };
+}
+pub(crate) use reject;
+
 /// Adds the attempted action to the error of a request or of a local file.
 pub trait ErrorContext<T> {
     /// Wraps the error. `action` completes the words "cannot ...".
@@ -65,5 +99,11 @@ impl<T> ErrorContext<T> for io::Result<T> {
             action: action.to_string(),
             source,
         })
+    }
+}
+
+impl<T> ErrorContext<T> for Result<T, GroupError> {
+    fn context(self, action: impl Display) -> AdminResult<T> {
+        self.map_err(ClientError::from).context(action)
     }
 }

@@ -3,9 +3,29 @@
 //! Each operation takes a connected [`eggs_client::Client`] and returns a report. A report
 //! implements `Display` for people and `Serialize` for programs, so that the command line and the
 //! dashboard return the same JSON. The library parses no arguments and prints nothing.
+//!
+//! Operations that take many requests need an [`AdminSession`], which also receives their progress.
+//! Besides the errors that it lists, each request can fail with [`AdminError::Cluster`].
 
+pub mod access;
+pub mod audit_log;
+pub mod backup;
+pub mod clock;
+pub mod disks;
+pub mod drain;
 mod error;
 pub mod format;
+pub mod fsck;
+mod outcome;
+pub mod recovery;
+pub mod replicas;
 pub mod reports;
+mod requests;
+mod session;
+pub mod upgrade;
+pub mod work;
 
 pub use error::{AdminError, AdminResult, ErrorContext};
+pub use outcome::{ChangeReceipt, ReportVerdict};
+pub use requests::{fetch_settings, find_directory_paths};
+pub use session::{AdminSession, ProgressStep, StepProgress};

@@ -64,13 +64,6 @@ fn cache(args: &GlobalOptions) -> Result<Option<ReadCache>, VerbFailure> {
     })
 }
 
-/// The name of the cluster, if its secret is given.
-pub(crate) fn cluster(args: &GlobalOptions) -> Option<u64> {
-    let path = args.cluster_secret_file.as_deref()?;
-    let credentials = Credentials::from_file(path, PeerRole::Server).ok()?; // it was read before
-    Some(credentials.current().trust().cluster)
-}
-
 pub(crate) fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
     let mut all = Vec::new();
     for part in text

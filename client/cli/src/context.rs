@@ -5,6 +5,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use eggs_admin::AdminSession;
 use eggs_client::{Client, ClientError, FollowLast, Resolved};
 use eggs_proto::{ClusterMap, Name, NewAttributes};
 use rustix::fs::{FileType, Mode};
@@ -35,9 +36,16 @@ impl CommandSession {
         Ok(VerbContext {
             client,
             format: self.options.format(),
-            patience: Duration::ZERO,
             part_bytes: crate::upload_parts::PART_BYTES,
-            cluster: crate::access::cluster(&self.options),
+        })
+    }
+
+    /// Connects for an operation of [`eggs_admin`], with progress bars.
+    pub(crate) async fn connect_admin(&self) -> Result<AdminSession, VerbFailure> {
+        Ok(AdminSession {
+            client: self.connect().await?.client,
+            group_timeout: Duration::from_secs(self.options.timeout),
+            begin_step: Box::new(crate::progress::show_step),
         })
     }
 
@@ -55,26 +63,11 @@ impl CommandSession {
 pub(crate) struct VerbContext {
     pub(crate) client: Client,
     pub(crate) format: OutputFormat,
-    /// Longest move of one group.
-    pub(crate) patience: Duration,
     /// Least size of the parts of a large upload, in bytes.
     pub(crate) part_bytes: u64,
-    /// The cluster's name, if we know its secret.
-    pub(crate) cluster: Option<u64>,
 }
 
 impl VerbContext {
-    /// The cluster's name: 16 hexadecimal digits.
-    pub(crate) fn cluster_name(&self) -> Result<String, VerbFailure> {
-        let id = self.cluster.ok_or_else(|| {
-            VerbFailure::new(
-                ExitStatus::Failed,
-                "this needs the cluster secret; give it with --cluster-secret-file",
-            )
-        })?;
-        Ok(format!("{id:016x}"))
-    }
-
     /// Returns the names of the client's directories, if it has several and the path is their list.
     pub(crate) fn roots_at(&self, path: &OsStr) -> Option<Vec<String>> {
         let roots = self.client.root_names();

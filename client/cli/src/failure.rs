@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use eggs_admin::AdminError;
+use eggs_admin::{AdminError, ReportVerdict};
 use eggs_client::ClientError;
 use eggs_proto::Refusal;
 
@@ -14,7 +14,7 @@ pub enum ExitStatus {
     Fine = 0,
     /// Not done.
     Failed = 1,
-    /// The command line makes no sense.
+    /// The command line is invalid.
     Usage = 2,
     /// Some of it was done.
     Partly = 3,
@@ -22,6 +22,16 @@ pub enum ExitStatus {
     Degraded = 4,
     /// The cluster did not answer.
     Unreachable = 5,
+}
+
+impl From<ReportVerdict> for ExitStatus {
+    fn from(verdict: ReportVerdict) -> Self {
+        match verdict {
+            ReportVerdict::Healthy => Self::Fine,
+            ReportVerdict::Partial => Self::Partly,
+            ReportVerdict::Degraded => Self::Degraded,
+        }
+    }
 }
 
 /// Why a verb failed.
@@ -45,7 +55,7 @@ impl VerbFailure {
         Self::Said { exit, sentence }
     }
 
-    /// The command line makes no sense.
+    /// The command line is invalid.
     pub(crate) fn usage(sentence: impl Into<String>) -> Self {
         Self::new(ExitStatus::Usage, sentence)
     }
@@ -65,21 +75,14 @@ impl VerbFailure {
     }
 
     fn from_request(action: &str, error: &ClientError) -> Self {
-        let exit = match error {
-            ClientError::Unreachable { .. } | ClientError::Deadline { .. } => {
-                ExitStatus::Unreachable
-            }
-            ClientError::Refused(_)
-            | ClientError::Block { .. }
-            | ClientError::Unauthorized { .. }
-            | ClientError::UnknownService(_)
-            | ClientError::Protocol { .. }
-            | ClientError::Damaged { .. }
-            | ClientError::TooFewBlocks { .. }
-            | ClientError::Name(_)
-            | ClientError::TooManyLinks
-            | ClientError::TemporaryFiles { .. }
-            | ClientError::Closed(_) => ExitStatus::Failed,
+        let is_unreachable = matches!(
+            error,
+            ClientError::Unreachable { .. } | ClientError::Deadline { .. }
+        );
+        let exit = if is_unreachable {
+            ExitStatus::Unreachable
+        } else {
+            ExitStatus::Failed
         };
         let advice = advice(error);
         Self::new(exit, format!("cannot {action}: {error}{advice}"))
@@ -116,28 +119,28 @@ impl From<eggs_rpc::BadCredential> for VerbFailure {
 fn advice(error: &ClientError) -> &'static str {
     match error {
         ClientError::Refused(refusal) => match refusal {
-            Refusal::NotFound => "; see what is there with `eggscli ls`",
+            Refusal::NotFound => "; check the path with `eggscli ls`",
             Refusal::Exists => "; choose another name or remove it first",
-            Refusal::NotEmpty => "; `eggscli rm -r` removes what is in it as well",
+            Refusal::NotEmpty => "; `eggscli rm -r` also removes its contents",
             Refusal::IsDirectory => "; give the path of a file",
             Refusal::NotDirectory => "; give the path of a directory",
             Refusal::NoSpace { .. } => "; `eggscli status` shows the disks",
-            Refusal::MetadataFull => {
-                "; `eggscli status` says whose disk it is; deleting still works"
-            }
+            Refusal::MetadataFull => "; `eggscli status` names the server; deleting still works",
             Refusal::QuotaExceeded => {
-                "; `eggscli quota show` says how much fits, and deleting makes room"
+                "; `eggscli quota show` shows the limit; delete files or raise it"
             }
             Refusal::Locked => "; try again in a moment",
             Refusal::BadPolicy(_) => "; see `eggscli policy set --help`",
             Refusal::CrossDirectory => {
-                "; a file with several names is not exchanged across directories: move it"
+                "; files with hard links cannot be exchanged across directories: use separate moves"
             }
             Refusal::NoSnapshot => "; see `eggscli history`",
             Refusal::Forbidden => "; this needs the cluster secret",
             Refusal::ShortensRetention => "; give --cluster-secret-file",
             Refusal::RetentionLocked => "; `eggscli retention list` shows the locks",
-            Refusal::CrossesRetention => "; copy it with `eggscli cp` instead",
+            Refusal::CrossesRetention => {
+                "; copy it with `eggscli cp` (`cp -r` for a directory), then remove the original"
+            }
             Refusal::Denied(_) => "; ask your operator for the rights",
             Refusal::WrongShard
             | Refusal::BadCookie
@@ -163,16 +166,16 @@ fn advice(error: &ClientError) -> &'static str {
             }
         }
         ClientError::Unauthorized { .. } => {
-            "; `eggscli secret show FILE` says what a secret file is, and your operator can issue a new one"
+            "; `eggscli secret show FILE` shows its expiry; your operator can issue a new secret"
         }
         ClientError::Block { .. } | ClientError::UnknownService(_) => {
             "; `eggscli status` shows which disks are missing"
         }
         // The library names the next command.
         ClientError::TooFewBlocks { .. } | ClientError::Damaged { .. } => "",
-        ClientError::Protocol { .. } => "; use programs of one version",
-        ClientError::TooManyLinks => "; a symlink on the way leads in circles",
-        ClientError::Name(_) | ClientError::Closed(_) | ClientError::TemporaryFiles { .. } => "",
+        ClientError::Protocol { .. } => "; use the same version of eggscli and the servers",
+        ClientError::TooManyLinks => "; the path contains a symlink loop",
+        ClientError::Name(_) | ClientError::Closed(_) => "",
     }
 }
 
@@ -194,7 +197,7 @@ mod tests {
         assert_eq!(exit, ExitStatus::Failed);
         assert_eq!(
             sentence,
-            "cannot remove /a: the directory is not empty; `eggscli rm -r` removes what is in it as well"
+            "cannot remove /a: the directory is not empty; `eggscli rm -r` also removes its contents"
         );
     }
 

@@ -11,7 +11,6 @@ mod files;
 mod format;
 mod kernel;
 mod known_registry;
-mod meta;
 mod operate;
 mod output;
 mod partial_file;
@@ -21,7 +20,6 @@ mod request_trace;
 mod tests;
 mod tree_copy;
 mod upload_parts;
-mod verbs;
 
 use std::process::ExitCode;
 use std::time::Instant;

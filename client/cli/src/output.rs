@@ -28,6 +28,14 @@ impl OutputFormat {
         self.print_with_status(report, ExitStatus::Fine)
     }
 
+    /// Prints an intermediate result, unless the output is JSON. A write error does not stop the
+    /// running operation.
+    pub(crate) fn print_step(self, step: &dyn Display) {
+        if self == Self::Text {
+            self.print(&step.to_string()).ok();
+        }
+    }
+
     /// Prints a report, and returns `status`.
     pub(crate) fn print_with_status(
         self,
@@ -138,21 +146,6 @@ impl VerbOutput {
     pub(crate) fn finish(mut self) -> Result<(), VerbFailure> {
         self.stdout.flush().map_err(|error| failed(&error))
     }
-}
-
-/// Prints the result of a verb, as lines or as JSON.
-pub(crate) fn print_report(
-    format: OutputFormat,
-    lines: &[String],
-    json: &Value,
-) -> Result<ExitStatus, VerbFailure> {
-    let mut output = VerbOutput::new();
-    match format {
-        OutputFormat::Text => output.lines(lines)?,
-        OutputFormat::Json => output.json(json)?,
-    }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
 }
 
 fn failed(error: &io::Error) -> VerbFailure {

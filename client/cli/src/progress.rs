@@ -1,6 +1,57 @@
 //! Progress bars on standard error. They are hidden unless it is a terminal.
 
+use std::cell::Cell;
+use std::time::{Duration, Instant};
+
+use eggs_admin::{ProgressStep, StepProgress};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
+
+/// Without a terminal, a change of Raft groups prints a line this often.
+const LINE_INTERVAL: Duration = Duration::from_secs(5);
+
+struct StepBar {
+    bar: ProgressBar,
+    /// When the last line was printed; `None` if this step prints no lines.
+    last_line: Cell<Option<Instant>>,
+}
+
+/// Shows one step of an administrative operation.
+pub(crate) fn show_step(step: ProgressStep) -> Box<dyn StepProgress> {
+    const GROUPS: &str = "{bar:20} {pos} of {len} groups{prefix}";
+    let bar = match step {
+        ProgressStep::Items(label, total) => count_bar(label, total),
+        ProgressStep::Groups(total) => styled(ProgressBar::new(total as u64), GROUPS),
+        ProgressStep::Bytes(total) => copy_bar("verified".into(), total),
+        ProgressStep::Search => search_bar(),
+        ProgressStep::Wait => styled(ProgressBar::no_length(), "{spinner} waiting{prefix}"),
+    };
+    let prints_lines = bar.is_hidden() && matches!(step, ProgressStep::Groups(_));
+    let last_line = Cell::new(prints_lines.then(Instant::now));
+    Box::new(StepBar { bar, last_line })
+}
+
+impl StepBar {
+    fn show_remark(&self, remark: String) {
+        if let (Some(last), Some(total)) = (self.last_line.get(), self.bar.length())
+            && last.elapsed() >= LINE_INTERVAL
+        {
+            self.last_line.set(Some(Instant::now()));
+            eprintln!("{} of {total} groups{remark}", self.bar.position());
+        }
+        self.bar.set_prefix(remark);
+    }
+}
+
+impl StepProgress for StepBar {
+    fn advance(&self, amount: u64) {
+        self.bar.inc(amount);
+        self.show_remark(String::new());
+    }
+
+    fn report_delay(&self, reason: String) {
+        self.show_remark(format!("; {reason}"));
+    }
+}
 
 /// Shows the bytes of a copy, with the remaining time if the total is known.
 pub(crate) fn copy_bar(what: String, total: Option<u64>) -> ProgressBar {

@@ -85,16 +85,6 @@ pub enum ClientError {
     /// The writer accepts no more data.
     #[error("cannot write to the file: {0}")]
     Closed(ClosedReason),
-    /// `fsck` cannot write or read the files in which it sorts.
-    #[error(
-        "cannot use temporary files in {dir}: {cause}; set TMPDIR to a writable folder with free space"
-    )]
-    TemporaryFiles {
-        /// Their folder.
-        dir: String,
-        /// The error of the operating system.
-        cause: String,
-    },
 }
 
 impl From<GroupError> for ClientError {
@@ -150,10 +140,9 @@ impl ClientError {
             Self::Unreachable { .. } | Self::Deadline { .. } => errno::ETIMEDOUT,
             Self::Unauthorized { .. } => errno::EACCES,
             Self::Protocol { .. } => errno::EPROTO,
-            Self::UnknownService(_)
-            | Self::Damaged { .. }
-            | Self::TooFewBlocks { .. }
-            | Self::TemporaryFiles { .. } => errno::EIO,
+            Self::UnknownService(_) | Self::Damaged { .. } | Self::TooFewBlocks { .. } => {
+                errno::EIO
+            }
             Self::Name(BadName::TooLong) => errno::ENAMETOOLONG,
             Self::Name(BadName::Empty) => errno::ENOENT,
             Self::Name(BadName::Dots | BadName::Separator) => errno::EINVAL,
@@ -182,7 +171,6 @@ impl ClientError {
             | Self::Damaged { .. }
             | Self::Name(_)
             | Self::TooManyLinks
-            | Self::TemporaryFiles { .. }
             | Self::Closed(_) => false,
         }
     }

@@ -77,7 +77,7 @@
 //! Every call ends within the time-out of its [`Client`], 30 seconds by default, retries included.
 //! [`Client::with_timeout`] returns a client with another time-out that shares everything else. A
 //! call is one `read_at`, one `write`, one page of a listing or one piece of a stream. Operations
-//! that make many such calls, like [`Client::fsck`] or [`Client::undelete_tree`], say so.
+//! that make many such calls, like [`Client::undelete_tree`], say so.
 //!
 //! Dropping the future of a call cancels it. A cancelled change happens at most once, or not at
 //! all. The servers collect what it left unfinished. [`FileReader`] and [`TreeWalk`] remain usable.
@@ -114,9 +114,7 @@ mod config;
 mod convert;
 pub mod credentials;
 mod damage;
-mod drain;
 mod error;
-mod fsck;
 mod heal;
 mod health;
 mod leases;
@@ -141,9 +139,7 @@ pub use damage::{
     BlockCondition, DamageCensus, DamageSearch, DamagedFile, ExtentCheck, FileName, NameKind,
     marks_for,
 };
-pub use drain::{DrainObjection, DrainPlan, DrainedClass};
 pub use error::{ClientError, ClosedReason};
-pub use fsck::{Checked, FsckReport, FsckScope};
 pub use heal::{ExtentHealing, HealAction, HealEvent, Healed};
 pub use namespace::{
     ClassStatistics, CommitTurn, Intent, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry,

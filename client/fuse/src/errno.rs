@@ -91,7 +91,6 @@ impl From<ClientError> for Errno {
             ClientError::Refused(_)
             | ClientError::Name(_)
             | ClientError::TooManyLinks
-            | ClientError::TemporaryFiles { .. }
             | ClientError::Closed(_) => {}
             ClientError::Block { .. }
             | ClientError::Unreachable { .. }

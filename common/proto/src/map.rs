@@ -21,6 +21,7 @@ pub struct NodeInfo {
 
 /// State of a block service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum ServiceState {
     /// Available for reads and writes.
     Active,

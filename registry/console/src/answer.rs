@@ -27,7 +27,7 @@ impl ApiError {
 
     /// Too many requests or jobs are running.
     pub(crate) fn busy() -> Self {
-        let message = "too much is going on; try again soon";
+        let message = "the dashboard has too many requests or jobs running; try again soon";
         Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
     }
 }

@@ -3,11 +3,9 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::Json;
 use axum::extract::State;
-use eggs_proto::Time;
 use parking_lot::Mutex;
 use serde::Serialize;
 
@@ -17,7 +15,7 @@ use crate::{Console, now};
 
 /// Most jobs that run at the same time.
 const RUNNING_MAX: usize = 4;
-/// JobList to remember, the running ones included.
+/// The number of jobs to remember, including the running ones.
 const KEPT_MAX: usize = 20;
 
 /// Running and recent jobs of this process, the newest last.
@@ -25,21 +23,9 @@ const KEPT_MAX: usize = 20;
 pub(crate) struct JobList(Mutex<VecDeque<Arc<BackgroundJob>>>);
 
 /// One job. It ends with its process.
-pub(crate) struct BackgroundJob {
-    what: String,
-    started: Time,
-    done: AtomicU64,
-    failed: AtomicU64,
-    state: Mutex<JobState>,
-}
+pub(crate) struct BackgroundJob(Mutex<JobJson>);
 
-#[derive(Default)]
-struct JobState {
-    ended: Option<Time>,
-    first_error: Option<String>,
-}
-
-#[derive(Serialize)]
+#[derive(Clone, Default, Serialize)]
 pub(crate) struct JobJson {
     what: String,
     started_ms: u64,
@@ -62,13 +48,11 @@ impl JobList {
         {
             jobs.remove(oldest);
         }
-        let job = Arc::new(BackgroundJob {
+        let job = Arc::new(BackgroundJob(Mutex::new(JobJson {
             what,
-            started: now(),
-            done: AtomicU64::new(0),
-            failed: AtomicU64::new(0),
-            state: Mutex::default(),
-        });
+            started_ms: now().0,
+            ..JobJson::default()
+        })));
         jobs.push_back(job.clone());
         Ok(job)
     }
@@ -77,38 +61,25 @@ impl JobList {
 impl BackgroundJob {
     /// Counts one step.
     pub(crate) fn count(&self, outcome: Result<(), String>) {
-        match outcome {
-            Ok(()) => {
-                self.done.fetch_add(1, Ordering::Relaxed);
-            }
-            Err(error) => {
-                self.failed.fetch_add(1, Ordering::Relaxed);
-                let mut state = self.state.lock();
-                state.first_error.get_or_insert(error);
-            }
+        let mut job = self.0.lock();
+        if let Err(error) = outcome {
+            job.failed += 1;
+            job.first_error.get_or_insert(error);
+        } else {
+            job.done += 1;
         }
     }
 
     pub(crate) fn end(&self) {
-        let mut state = self.state.lock();
-        state.ended = Some(now());
+        self.0.lock().ended_ms = Some(now().0);
     }
 
     fn is_running(&self) -> bool {
-        let state = self.state.lock();
-        state.ended.is_none()
+        self.0.lock().ended_ms.is_none()
     }
 
     pub(crate) fn describe(&self) -> JobJson {
-        let state = self.state.lock();
-        JobJson {
-            what: self.what.clone(),
-            started_ms: self.started.0,
-            ended_ms: state.ended.map(|time| time.0),
-            done: self.done.load(Ordering::Relaxed),
-            failed: self.failed.load(Ordering::Relaxed),
-            first_error: state.first_error.clone(),
-        }
+        self.0.lock().clone()
     }
 }
 
@@ -118,7 +89,6 @@ pub(crate) async fn list(
     State(console): State<Arc<Console>>,
 ) -> Json<Vec<JobJson>> {
     let jobs = console.jobs.0.lock();
-    let jobs = jobs;
     Json(jobs.iter().rev().map(|job| job.describe()).collect())
 }
 

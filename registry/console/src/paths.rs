@@ -1,18 +1,12 @@
 //! Paths in JSON. Names are bytes, so paths are percent-encoded text, as in a URL.
 
 use eggs_proto::Name;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
+use percent_encoding::percent_decode_str;
 
 use crate::answer::ApiError;
 
 /// Longest path, in bytes. It is that of Linux.
 const PATH_BYTES_MAX: usize = 4096;
-/// What stays as it is in a name.
-const KEPT: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'_')
-    .remove(b'.')
-    .remove(b'~');
 
 /// Decodes a path that begins with `/`.
 pub(crate) fn decode(path: &str) -> Result<Vec<u8>, ApiError> {
@@ -26,14 +20,7 @@ pub(crate) fn decode(path: &str) -> Result<Vec<u8>, ApiError> {
 
 /// Encodes a name as a part of a path.
 pub(crate) fn encode(name: &Name) -> String {
-    percent_encode(name.as_bytes(), KEPT).to_string()
-}
-
-/// Encodes a whole path.
-pub(crate) fn encode_path(path: &[u8]) -> String {
-    let names = path.split(|byte| *byte == b'/');
-    let names = names.map(|name| percent_encode(name, KEPT).to_string());
-    names.collect::<Vec<_>>().join("/")
+    eggs_admin::format::encode_path(name.as_bytes())
 }
 
 /// A name for people.

@@ -31,9 +31,9 @@ export function safetyTiles({ data, health }) {
 }
 
 function pathButton(file) {
-  if (file.path === null) return file.shown;
-  const button = element("button", { type: "button", class: "plain" }, file.shown);
-  button.addEventListener("click", () => inspect(file.path, () => {}));
+  if (!file.path.startsWith("/")) return file.path;
+  const button = element("button", { type: "button", class: "plain" }, file.path);
+  button.addEventListener("click", () => inspect(file.encoded_path, () => {}));
   return button;
 }
 
@@ -45,7 +45,7 @@ const showFiles = table(byId("damaged-files"), {
     ["State", "", (file) => (file.survives_losses === null ? badge("bad", "unreadable") : badge("warn", "endangered"))],
     ["Scheme", "wide", (file) => file.scheme],
     ["Survives", "wide", (file) => (file.survives_losses === null ? "–" : counted(file.survives_losses, "more loss"))],
-    ["Version", "", (file) => file.name_kind],
+    ["Version", "", (file) => file.kind],
   ],
 });
 
@@ -53,7 +53,9 @@ async function refreshPaths(counts) {
   if (counts === pathsOf && performance.now() - pathsAt < PATHS_EVERY_MS) return;
   [pathsOf, pathsAt] = [counts, performance.now()];
   try {
-    showFiles((await ask("damaged")).map((file, index) => ({ ...file, key: `${index} ${file.shown}` })));
+    const { files } = await ask("damaged");
+    const rows = files.flatMap((file) => file.names.map((name) => ({ ...name, ...file.worst_extent })));
+    showFiles(rows.map((file, index) => ({ ...file, key: `${index} ${file.path}` })));
     setText(byId("damage-error"), "");
   } catch (error) {
     setText(byId("damage-error"), error.message);

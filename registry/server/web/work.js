@@ -60,7 +60,8 @@ function update(line, work) {
 async function send(path, method, body) {
   const error = byId(body ? "work-change-error" : "work-error");
   try {
-    keyed(byId("work"), await ask(path, method, body), (work) => work.kind, create, update);
+    const answer = await ask(path, method, body);
+    keyed(byId("work"), body ? answer.work : answer, (work) => work.kind, create, update);
     setText(error, "");
   } catch (failure) {
     setText(error, failure.message);

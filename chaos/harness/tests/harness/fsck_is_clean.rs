@@ -127,12 +127,12 @@ fn nothing_is_found_in_a_sound_cluster_in_use() -> Result<()> {
     totals_come_to_agree_with_a_walk(&cluster)?;
     let secret = cluster.dir().join("secret/cluster");
     let secret = secret.to_str().context("a path that is text")?;
-    check(&cluster, &["--repair", "--cluster-secret-file", secret])?;
-    let without = cluster.cli(&["fsck", "--repair"])?;
+    check(&cluster, &["--fix", "--cluster-secret-file", secret])?;
+    let without = cluster.cli(&["fsck", "--fix"])?;
     assert_eq!(without.status.code(), Some(2), "{without:?}");
     let client = cluster.dir().join("secret/client");
     let client = client.to_str().context("a path that is text")?;
-    let wrong = cluster.cli(&["fsck", "--repair", "--cluster-secret-file", client])?;
+    let wrong = cluster.cli(&["fsck", "--fix", "--cluster-secret-file", client])?;
     assert_eq!(wrong.status.code(), Some(1), "{wrong:?}");
     Ok(())
 }

@@ -95,7 +95,7 @@ impl Vandal {
         let parent = Some(ROOT);
         let lie = RepairStep::Parent { dir, known, parent };
         let lie = Finding::new(FindingCode::CoordinatorParent, "").repaired_by(lie);
-        Ok(self.client.repair(&lie).await?)
+        Ok(eggs_admin::fsck::fix_finding(&self.client, &lie).await?)
     }
 
     async fn damage(&self) -> Result<()> {
@@ -164,20 +164,17 @@ impl Vandal {
 
 /// What is to be found, and what would be done about it.
 const DAMAGE: [(&str, &str); 10] = [
-    ("bar-leaked", "end the bar of transaction"),
-    ("coordinator-parent", "tell the coordinator that the parent"),
-    (
-        "coordinator-parent-of-nothing",
-        "let the coordinator forget",
-    ),
-    ("directory-parent", "that its parent is"),
+    ("bar-leaked", "release the directory lock of transaction"),
+    ("coordinator-parent", "in the coordinator"),
+    ("coordinator-parent-of-nothing", "from the coordinator"),
+    ("directory-parent", "set the parent of"),
     ("directory-without-name", "a name in /lost+found"),
-    ("file-owners", "note that 1 names of its shard own"),
+    ("file-owners", "record 1 names of"),
     ("file-without-name", "a name in /lost+found"),
-    ("lock-leaked", "end the lock of transaction"),
-    ("tree-report", "report again"),
+    ("lock-leaked", "release the lock of transaction"),
+    ("tree-report", "resend the totals"),
     // The file without owners has also forgotten the directory that counts it.
-    ("tree-sums", "count again what is in"),
+    ("tree-sums", "recount the entries of"),
 ];
 
 fn report(cluster: &TestCluster, args: &[&str]) -> Result<(Option<i32>, Value)> {
@@ -303,7 +300,7 @@ fn what_spans_shards_is_found_and_mended() -> Result<()> {
 
     let secret = cluster.dir().join("secret/cluster");
     let secret = secret.to_str().context("a path that is text")?;
-    let repair = ["--repair", "--cluster-secret-file", secret];
+    let repair = ["--fix", "--cluster-secret-file", secret];
     let (code, mended) = report(&cluster, &repair)?;
     check_damage(&mended)?;
     for finding in findings(&mended)?.values() {

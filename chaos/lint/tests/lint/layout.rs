@@ -122,7 +122,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "eggs-cluster",
             "eggs-authorize",
             "eggs-erasure",
-            "eggs-audit",
         ],
     ),
     (
@@ -165,7 +164,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
         &[
             "eggs-obs",
             "eggs-admin",
-            "eggs-shard",
             "eggs-proto",
             "eggs-rpc",
             "eggs-trace",

@@ -16,6 +16,11 @@ pub fn show_size(bytes: u64) -> String {
     format!("{:.1}{letter}", bytes as f64 / f64::from(*shift).exp2())
 }
 
+/// Shows bytes per second: `50M/s`.
+pub fn show_rate(bytes: u64) -> String {
+    show_size(bytes) + "/s"
+}
+
 /// Parses a number of files, as in 500K or 1M. These suffixes are decimal.
 pub fn parse_count(text: &str) -> Result<u64, &'static str> {
     let units = [('K', 1_000), ('M', 1_000_000), ('G', 1_000_000_000)];

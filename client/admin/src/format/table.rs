@@ -25,6 +25,14 @@ impl TextTable {
         Self { align, rows }
     }
 
+    /// Replaces a table that has only its heading by a message.
+    pub fn or_message(self, message: &str) -> String {
+        match self.rows.len() {
+            0 | 1 => format!("{message}\n"),
+            _ => self.to_string(),
+        }
+    }
+
     /// Appends a row. Cells beyond the last column are not printed.
     pub fn add_row(&mut self, cells: &[&dyn Display]) {
         self.rows.push(to_strings(cells));

@@ -1,6 +1,6 @@
 //! Reads and prints times (RFC 3339, in UTC) and durations.
 
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use eggs_proto::{FileTime, Time};
 use jiff::Timestamp;
@@ -12,7 +12,7 @@ use jiff::tz::Offset;
 pub enum PointInTime {
     /// In milliseconds since 1970.
     At(u64),
-    /// So many milliseconds ago.
+    /// This number of milliseconds ago.
     Ago(u64),
 }
 
@@ -70,6 +70,10 @@ pub fn show(time: FileTime) -> String {
 /// Prints a log time like [`show`].
 pub fn show_log(time: Time) -> String {
     show(time.into())
+}
+
+pub(crate) fn elapsed_ms(since: Instant) -> f64 {
+    since.elapsed().as_secs_f64() * 1000.0
 }
 
 fn timestamp(time: FileTime) -> Timestamp {

@@ -2,6 +2,7 @@
 
 use std::ffi::OsStr;
 
+use eggs_admin::{fetch_settings, find_directory_paths};
 use eggs_proto::retention::RetentionLock;
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{InodeId, Time};
@@ -12,8 +13,6 @@ use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::format::time::{show_log_ms, show_span};
 use crate::output::{OutputFormat, VerbOutput};
-use crate::verbs::audit::paths;
-use crate::verbs::identity::settings;
 
 struct LockedTree {
     dir: InodeId,
@@ -66,9 +65,16 @@ async fn find_locked(context: &VerbContext, path: &OsStr) -> Result<InodeId, Ver
 }
 
 async fn locked_trees(context: &VerbContext) -> Result<Vec<LockedTree>, VerbFailure> {
-    let locks = settings(&context.client).await?.retention_locks.0;
-    let paths = paths(context, locks.keys().copied().collect()).await?;
-    let all = locks.into_iter().zip(paths.into_values());
+    let locks = fetch_settings(&context.client).await?.retention_locks.0;
+    let paths = find_directory_paths(&context.client, locks.keys().copied()).await?;
+    let show = |dir: InodeId| {
+        paths
+            .get(&dir)
+            .map_or(format!("inode:{}", dir.get()), |path| {
+                path.display().to_string()
+            })
+    };
+    let all = locks.into_iter().map(|entry| (entry, show(entry.0)));
     Ok(all
         .map(|((dir, lock), path)| LockedTree { dir, path, lock })
         .collect())

@@ -1,78 +1,64 @@
-//! The verbs that operate the cluster, one per file.
+//! The verbs that operate the cluster, one per file. [`eggs_admin`] does their work.
 
-use std::time::Duration;
-
-use clap::Subcommand;
+mod audit;
+mod authority;
+mod clock;
+mod dashboard;
+mod disk;
+mod fsck;
+mod gc;
+mod identity;
+mod meta;
+mod secret;
+mod status;
+mod upgrade;
+mod values;
 
 use crate::args::SecretUse;
 use crate::context::CommandSession;
-use crate::failure::{ExitStatus, VerbFailure};
-use crate::meta::recover::{self, ChangeIntent};
-use crate::meta::{self, MetaVerb};
-use crate::verbs::args::{
-    AuditVerb, ClockVerb, DiskVerb, GcVerb, IdentityVerb, MetricsTokenVerb, SignInArguments,
-    UpgradeVerb,
-};
-use crate::verbs::authority::{self, AuthorityVerb};
-use crate::verbs::secret::{self, SecretVerb};
-use crate::verbs::{audit, clock, dashboard, disk, fsck, gc, identity, status, upgrade};
+use crate::output::VerbResult;
 
-#[derive(Debug, Subcommand)]
+#[derive(Debug, clap::Subcommand)]
 pub(crate) enum OperatorVerb {
-    /// Check the whole file system while it is in use; exit code 4 if it found damage that it did
-    /// not repair.
-    Fsck {
-        /// Only what this one shard can see by itself.
-        #[arg(long, value_name = "NUMBER")]
-        shard: Option<u8>,
-        /// Say what a repair would do.
-        #[arg(long, conflicts_with = "repair")]
-        dry_run: bool,
-        /// Put right what can be computed from the rest, and give what has no name one in
-        /// /lost+found. Look at what --dry-run says first. Needs the cluster secret.
-        #[arg(long)]
-        repair: bool,
-    },
-    /// Show disks, set their state, empty them.
+    /// Check the metadata while the file system is in use. Exits with 4 if inconsistencies remain.
+    Fsck(fsck::FsckArgs),
+    /// List disks, set their state, or drain them.
     #[command(subcommand)]
-    Disk(DiskVerb),
-    /// Show, pause and throttle the background work of the garbage collectors.
+    Disk(disk::DiskVerb),
+    /// Show and control background work: repair, balancing, scrubbing, garbage collection and
+    /// conversion.
     #[command(subcommand)]
-    Gc(GcVerb),
-    /// Log every change below some directories, with the client that made it.
+    Gc(gc::GcVerb),
+    /// Configure and read the audit log, which records who changed files in selected directories.
     #[command(subcommand)]
-    Audit(AuditVerb),
-    /// Show the cluster's health, processes and disks; exit code 4 unless it is healthy.
+    Audit(audit::AuditVerb),
+    /// Show the cluster's health, processes and disks. Exits with 4 unless it is healthy.
     Status,
-    /// Find wrong clocks, and repair the dates that they have left.
+    /// Detect clock skew, and reset timestamps that lie in the future.
     #[command(subcommand)]
-    Clock(ClockVerb),
-    /// Follow an upgrade of the servers, and finish it.
+    Clock(clock::ClockVerb),
+    /// Show the progress of a rolling upgrade, or finish it.
     #[command(subcommand)]
-    Upgrade(UpgradeVerb),
-    /// Look after the replicas of the metadata. Needs the cluster secret.
-    Meta {
-        /// Seconds to wait for one group to be moved.
-        #[arg(long, value_name = "SECONDS", default_value_t = 600, global = true)]
-        patience: u64,
-        /// What to do.
-        #[command(subcommand)]
-        verb: MetaVerb,
-    },
-    /// Print a code with which a browser signs in to the dashboard, once and within ten minutes.
-    SignIn(SignInArguments),
-    /// Let Prometheus and scripts read metrics and status. Needs the cluster secret.
+    Upgrade(upgrade::UpgradeVerb),
+    /// Manage, back up and recover the replicas of the metadata. Needs the cluster secret.
+    Meta(meta::MetaArgs),
+    /// Print a single-use sign-in code for the dashboard, valid for ten minutes. With the cluster
+    /// secret, the session gets operator rights.
+    SignIn(dashboard::SignInArgs),
+    /// Manage the tokens with which Prometheus and scripts read metrics and status. Needs the
+    /// cluster secret.
     #[command(subcommand)]
-    MetricsToken(MetricsTokenVerb),
-    /// Make and show the secret files of processes and clients.
+    MetricsToken(dashboard::MetricsTokenVerb),
+    /// Create and inspect the secret files of servers and clients.
     #[command(subcommand)]
-    Secret(SecretVerb),
-    /// Admit hosts, revoke credentials, and replace the authority. Needs the cluster secret.
+    Secret(secret::SecretVerb),
+    /// Admit hosts, revoke credentials, and rotate the certificate authority. Needs the cluster
+    /// secret.
     #[command(subcommand)]
-    Authority(AuthorityVerb),
+    Authority(authority::AuthorityVerb),
     /// Give restricted clients access to parts of the file system. Needs the cluster secret.
     #[command(subcommand)]
-    Identity(IdentityVerb),
+    Identity(identity::IdentityVerb),
 }
 
 impl OperatorVerb {
@@ -80,14 +66,14 @@ impl OperatorVerb {
         match self {
             Self::Status
             | Self::Secret(_)
-            | Self::Fsck { repair: false, .. }
-            | Self::Disk(DiskVerb::List)
-            | Self::Gc(GcVerb::Status | GcVerb::Damaged(_))
-            | Self::Audit(AuditVerb::Show)
-            | Self::Clock(ClockVerb::Status)
-            | Self::Upgrade(UpgradeVerb::Status) => SecretUse::Unused,
-            Self::Meta { .. } | Self::SignIn(_) => SecretUse::Optional,
-            Self::Fsck { .. }
+            | Self::Fsck(fsck::FsckArgs { fix: false, .. })
+            | Self::Disk(disk::DiskVerb::List)
+            | Self::Gc(gc::GcVerb::Status | gc::GcVerb::Damaged(_))
+            | Self::Audit(audit::AuditVerb::Show)
+            | Self::Clock(clock::ClockVerb::Status)
+            | Self::Upgrade(upgrade::UpgradeVerb::Status) => SecretUse::Unused,
+            Self::Meta(_) | Self::SignIn(_) => SecretUse::Optional,
+            Self::Fsck(_)
             | Self::Disk(_)
             | Self::Gc(_)
             | Self::Audit(_)
@@ -99,38 +85,23 @@ impl OperatorVerb {
         }
     }
 
-    pub(crate) async fn run(self, session: &CommandSession) -> Result<ExitStatus, VerbFailure> {
-        let (options, format) = (&session.options, session.options.format());
-        let context = session.connect();
+    pub(crate) async fn run(self, session: &CommandSession) -> VerbResult {
+        let (admin, format) = (session.connect_admin(), session.options.format());
         match self {
-            Self::Secret(verb) => secret::run(options, format, &verb).await,
-            Self::Status => match context.await {
-                Ok(context) => status::run(&context).await,
-                Err(failure) => status::run_without_leader(options, format, failure).await,
-            },
-            Self::Meta { verb, patience } => {
-                let patience = Duration::from_secs(patience);
-                if let MetaVerb::Recover { apply } = verb {
-                    return recover::run(session, patience, ChangeIntent::of(apply)).await;
-                }
-                let mut context = context.await?;
-                context.patience = patience;
-                meta::run(&context, verb).await
-            }
-            Self::Fsck {
-                shard,
-                dry_run,
-                repair,
-            } => fsck::run(&context.await?, shard, fsck::mode(dry_run, repair)).await,
-            Self::Identity(verb) => identity::run(&context.await?.client, format, &verb).await,
-            Self::Authority(verb) => authority::run(&context.await?.client, format, &verb).await,
-            Self::SignIn(arguments) => dashboard::print_code(&context.await?, arguments).await,
-            Self::MetricsToken(verb) => dashboard::manage_tokens(&context.await?, verb).await,
-            Self::Disk(verb) => disk::run(&context.await?, verb).await,
-            Self::Gc(verb) => gc::run(&context.await?, verb).await,
-            Self::Audit(verb) => audit::run(&context.await?, verb).await,
-            Self::Clock(verb) => clock::run(&context.await?, verb).await,
-            Self::Upgrade(verb) => upgrade::run(&context.await?, verb).await,
+            // These three can work without a leader of the registry.
+            Self::Secret(verb) => verb.run(&session.options).await,
+            Self::Status => status::run(session).await,
+            Self::Meta(args) => Box::pin(args.run(session)).await,
+            Self::Fsck(args) => args.run(&admin.await?.client, format).await,
+            Self::Disk(verb) => verb.run(&admin.await?, format).await,
+            Self::Gc(verb) => verb.run(&admin.await?, format).await,
+            Self::Audit(verb) => verb.run(&admin.await?.client, format).await,
+            Self::Clock(verb) => verb.run(&admin.await?, format).await,
+            Self::Upgrade(verb) => verb.run(&admin.await?.client, format).await,
+            Self::SignIn(args) => args.run(&admin.await?.client, format).await,
+            Self::MetricsToken(verb) => verb.run(&admin.await?.client, format).await,
+            Self::Authority(verb) => verb.run(&admin.await?, format).await,
+            Self::Identity(verb) => verb.run(&admin.await?.client, format).await,
         }
     }
 }

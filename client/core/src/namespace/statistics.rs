@@ -24,6 +24,7 @@ const SHARDS_IN_FLIGHT: usize = 32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct ClassStatistics {
     /// The storage class.
+    #[serde(serialize_with = "serialize_name")]
     pub class: StorageClass,
     /// Capacity of all disks, in bytes.
     pub capacity_bytes: u64,
@@ -62,6 +63,10 @@ pub(crate) struct StatisticsCache {
 
 /// The client asks for fill levels at most this often. It waits half as long for them.
 const FILLS_FRESH: Duration = Duration::from_secs(2);
+
+fn serialize_name<S: serde::Serializer>(class: &StorageClass, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_str(class)
+}
 
 impl Client {
     /// Returns the usage of the cluster. File counts may be 10 seconds old.

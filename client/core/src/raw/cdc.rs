@@ -68,7 +68,10 @@ impl Client {
     }
 
     /// Sends an idempotent request to the CDC and returns the reply that belongs to it.
-    pub(crate) async fn cdc_ask<T: TryFrom<CdcReply>>(
+    ///
+    /// # Errors
+    /// Fails if the CDC refuses the request or is unreachable. A retry is safe.
+    pub async fn cdc_ask<T: TryFrom<CdcReply>>(
         &self,
         request: &CdcRequest,
     ) -> Result<T, ClientError> {

@@ -1,0 +1,310 @@
+//! Compares all shards with all disks, for `meta relink` and `meta sweep` (ADR 70).
+//!
+//! [`eggs_shard::relink`] decides. This module fetches what it asks for.
+//!
+//! **Invariant:** the disks are listed before the shards are pinned. A shard names a block before a
+//! client writes it, so the pinned state knows each listed block that a writer still needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eggs_client::{Client, ClientError};
+use eggs_proto::block::{BlockReply, BlockRequest};
+use eggs_proto::image::{PieceId, StateKey, for_each_row};
+use eggs_proto::{
+    BlockFacts, BlockId, BlockServiceId, Checksum, DESCRIBE_BLOCKS_MAX, GroupId, LIST_BLOCKS_MAX,
+    PAGE_BYTES, ServiceState, ShardId,
+};
+use eggs_shard::relink::{
+    BlockPlace, ForwardIndex, KnownDisk, KnownDisks, RecordedChecksums, RelinkPlan, ShardSurvey,
+};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
+
+use super::cut::{ATTEMPTS, ConsistentCut, GROUPS_AT_ONCE, RETRY_PAUSE};
+use crate::error::{AdminError, AdminResult, ErrorContext as _};
+use crate::session::AdminSession;
+
+/// Blocks of one round. They take about 2 GB of memory.
+const ROUND_BLOCKS: u64 = 25_000_000;
+/// Requests to disks at the same time.
+const DISKS_AT_ONCE: usize = 32;
+
+/// The shards of one round, each with its survey.
+type ShardSurveys = BTreeMap<ShardId, ShardSurvey>;
+
+/// A search through the whole cluster, in rounds of as many shards as fit into memory.
+pub(super) struct BlockSearch<'a> {
+    session: &'a AdminSession,
+    disks: KnownDisks,
+    rounds: Vec<Vec<ShardId>>,
+    /// Disks that should answer but do not, and disks with blocks that the registry does not know.
+    pub(super) absent: BTreeSet<BlockServiceId>,
+}
+
+impl<'a> BlockSearch<'a> {
+    pub(super) async fn new(session: &'a AdminSession) -> AdminResult<Self> {
+        let map = session.client.reload_map().await;
+        let map = map.context("ask the registry")?;
+        let disks = map.services.iter().map(|info| {
+            let disk = KnownDisk {
+                domain: info.domain,
+                class: info.class,
+                is_listed: false,
+            };
+            (info.service, disk)
+        });
+        let blocks: u64 = map.services.iter().map(|info| info.blocks).sum();
+        let shards: Vec<ShardId> = ShardId::all().collect();
+        let per_round = shards.len() / (1 + blocks / ROUND_BLOCKS) as usize;
+        Ok(Self {
+            session,
+            disks: disks.collect(),
+            rounds: shards.chunks(per_round.max(1)).map(Vec::from).collect(),
+            absent: BTreeSet::new(),
+        })
+    }
+
+    /// The plans for the next shards; `None` after the last ones.
+    pub(super) async fn plan_next_round(
+        &mut self,
+    ) -> AdminResult<Option<Vec<(ShardId, RelinkPlan)>>> {
+        let Some(shards) = self.rounds.pop() else {
+            return Ok(None);
+        };
+        let mut surveys = self.list_disks(&shards).await;
+        let session = self.session;
+        let read_shards = async |cut: &ConsistentCut| {
+            let progress = session.count_items("shards read", shards.len());
+            let reads = stream::iter(&mut surveys)
+                .map(|(shard, survey)| read_shard(&session.client, cut, *shard, survey))
+                .buffer_unordered(GROUPS_AT_ONCE);
+            reads.inspect(|_| progress.advance(1)).try_collect().await
+        };
+        ConsistentCut::read_with::<()>(&session.client, read_shards).await?;
+        let forwards = self.read_forwards(&surveys).await?;
+        let progress = session.count_items("shards searched", shards.len());
+        let mut plans = Vec::new();
+        for (shard, survey) in surveys {
+            let checksums = self.fetch_checksums(&survey, &forwards).await?;
+            plans.push((shard, survey.plan(&self.disks, &forwards, &checksums)));
+            progress.advance(1);
+        }
+        Ok(Some(plans))
+    }
+
+    async fn list_disks(&mut self, shards: &[ShardId]) -> ShardSurveys {
+        let surveys = shards.iter().map(|shard| (*shard, ShardSurvey::default()));
+        let surveys = Mutex::new(surveys.collect());
+        let (client, map) = (&self.session.client, self.session.client.map());
+        let progress = self.session.count_items("disks listed", self.disks.len());
+        let (absent, all) = (Mutex::new(&mut self.absent), &surveys);
+        let list = async |(service, disk): (&BlockServiceId, &mut KnownDisk)| {
+            let state = map.service(*service).map(|info| info.state);
+            disk.is_listed = list_disk(client, *service, all).await.is_ok();
+            if !disk.is_listed && state != Some(ServiceState::Decommissioned) {
+                absent.lock().insert(*service);
+            }
+            progress.advance(1);
+        };
+        let lists = stream::iter(&mut self.disks).map(list);
+        lists.buffer_unordered(DISKS_AT_ONCE).count().await;
+        std::mem::take(&mut *surveys.lock())
+    }
+
+    /// Reads the forwards of the shards whose files lack blocks.
+    async fn read_forwards(&self, surveys: &ShardSurveys) -> AdminResult<ForwardIndex> {
+        let index = Mutex::new(ForwardIndex::default());
+        if surveys.values().all(ShardSurvey::is_complete) {
+            return Ok(index.into_inner());
+        }
+        let is_wanted = |shard| surveys.get(&shard).is_some_and(|one| !one.is_complete());
+        let read = async |service: BlockServiceId| {
+            let mut position = Some(0);
+            while let Some(from) = position {
+                let request = BlockRequest::ReadForwards { service, from };
+                let BlockReply::Forwards { forwards, next } =
+                    ask_disk(&self.session.client, service, request).await?
+                else {
+                    return Err(unexpected_reply(service));
+                };
+                for forward in &forwards {
+                    if forward.files.iter().any(|file| is_wanted(file.shard())) {
+                        index.lock().add(forward);
+                    }
+                }
+                position = next;
+            }
+            Ok(())
+        };
+        let listed = self.disks.iter().filter(|(_, disk)| disk.is_listed);
+        let reads = stream::iter(listed).map(|(service, _)| read(*service));
+        let read: Result<(), _> = reads.buffer_unordered(DISKS_AT_ONCE).try_collect().await;
+        read.context("search the disks")?;
+        Ok(std::mem::take(&mut *index.lock()))
+    }
+
+    /// Answers the questions of a survey.
+    async fn fetch_checksums(
+        &mut self,
+        survey: &ShardSurvey,
+        forwards: &ForwardIndex,
+    ) -> AdminResult<RecordedChecksums> {
+        let mut by_disk: BTreeMap<BlockServiceId, Vec<BlockId>> = BTreeMap::new();
+        for (service, block) in survey.questions(forwards) {
+            match self.disks.get(&service) {
+                Some(disk) if disk.is_listed => by_disk.entry(service).or_default().push(block),
+                Some(_) => {}
+                None => drop(self.absent.insert(service)),
+            }
+        }
+        let client = &self.session.client;
+        let answers =
+            stream::iter(&by_disk).map(|(disk, blocks)| describe_blocks(client, *disk, blocks));
+        let answers = answers.buffer_unordered(DISKS_AT_ONCE).try_concat().await;
+        let answers = answers.context("search the disks")?;
+        let mut checksums: RecordedChecksums = answers.into_iter().collect();
+        let is_listed = |service| self.disks.get(service).is_some_and(|disk| disk.is_listed);
+        let marked = survey.marked_as_damaged();
+        for &(service, block) in marked.iter().filter(|(service, _)| is_listed(service)) {
+            let request = BlockRequest::Check { service, block };
+            if let Ok(BlockReply::Checked { checksum, .. }) =
+                ask_disk(client, service, request).await
+            {
+                checksums.insert((service, block), checksum);
+            }
+        }
+        for rivals in survey.rivals(forwards, &checksums) {
+            for facts in find_untrusted(client, rivals).await {
+                checksums.remove(&(facts.service, facts.block));
+            }
+        }
+        Ok(checksums)
+    }
+}
+
+async fn list_disk(
+    client: &Client,
+    service: BlockServiceId,
+    surveys: &Mutex<ShardSurveys>,
+) -> Result<(), ClientError> {
+    let (mut after, limit) = (None, LIST_BLOCKS_MAX);
+    loop {
+        let request = BlockRequest::List {
+            service,
+            after,
+            limit,
+        };
+        let BlockReply::Blocks { blocks, more } = ask_disk(client, service, request).await? else {
+            return Err(unexpected_reply(service));
+        };
+        after = blocks.last().map(|(block, _)| *block).or(after);
+        for (block, size) in blocks {
+            if let Some(survey) = surveys.lock().get_mut(&block.shard()) {
+                survey.add_block((service, block), size);
+            }
+        }
+        if !more {
+            return Ok(());
+        }
+    }
+}
+
+async fn read_shard(
+    client: &Client,
+    cut: &ConsistentCut,
+    shard: ShardId,
+    survey: &mut ShardSurvey,
+) -> AdminResult<()> {
+    let group = GroupId::of_shard(shard);
+    let unreadable = || {
+        AdminError::Rejected(format!(
+            "cannot decode the state of {group}; use the eggscli of the servers' version"
+        ))
+    };
+    let (table, key) = (0, Vec::new());
+    let mut position = Some(StateKey { table, key });
+    while let Some(mut after) = position
+        && let Some(table) = ShardSurvey::next_table(after.table)
+    {
+        if table != after.table {
+            let key = Vec::new();
+            after = StateKey { table, key };
+        }
+        let piece = cut.fetch_piece(client, group, Some(after), None).await?;
+        let mut decodes = true;
+        let is_whole = for_each_row(&piece.bytes.ok_or_else(unreadable)?, |table, key, value| {
+            decodes &= survey.add_row(table, key, value).is_ok();
+        });
+        if !is_whole || !decodes {
+            return Err(unreadable());
+        }
+        position = piece.next;
+    }
+    survey.end_rows();
+    Ok(())
+}
+
+async fn describe_blocks(
+    client: &Client,
+    service: BlockServiceId,
+    all: &[BlockId],
+) -> Result<Vec<(BlockPlace, Checksum)>, ClientError> {
+    let mut found = Vec::new();
+    for some in all.chunks(DESCRIBE_BLOCKS_MAX) {
+        let blocks = some.to_vec();
+        let request = BlockRequest::Describe { service, blocks };
+        let BlockReply::Described { checksums } = ask_disk(client, service, request).await? else {
+            return Err(unexpected_reply(service));
+        };
+        let known = some.iter().zip(checksums);
+        found.extend(known.filter_map(|(block, sum)| Some(((service, *block), sum?))));
+    }
+    Ok(found)
+}
+
+/// Of blocks with one checksum, returns those that do not read, or all if their bytes differ.
+async fn find_untrusted(client: &Client, rivals: Vec<BlockFacts>) -> Vec<BlockFacts> {
+    let (mut contents, mut unreadable) = (BTreeSet::new(), Vec::new());
+    for facts in &rivals {
+        let request = BlockRequest::Read {
+            service: facts.service,
+            block: facts.block,
+            page: 0,
+            pages: (facts.size / PAGE_BYTES as u64) as u32,
+        };
+        let read = client.block_request(facts.service, request, Default::default());
+        match read.await {
+            Ok((_, bytes)) if Checksum::of_block(&bytes) == facts.checksum => {
+                contents.insert(PieceId::of(&bytes));
+            }
+            Ok(_) | Err(_) => unreadable.push(*facts),
+        }
+    }
+    if contents.len() > 1 {
+        rivals
+    } else {
+        unreadable
+    }
+}
+
+/// Repeats a request while the disk is busy or its process starts.
+async fn ask_disk(
+    client: &Client,
+    service: BlockServiceId,
+    request: BlockRequest,
+) -> Result<BlockReply, ClientError> {
+    let mut attempts = 1;
+    loop {
+        let answer = client.block_request(service, request.clone(), Default::default());
+        match answer.await {
+            Err(error) if error.is_retryable() && attempts < ATTEMPTS => attempts += 1,
+            answer => return answer.map(|(reply, _)| reply),
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
+fn unexpected_reply(service: BlockServiceId) -> ClientError {
+    let what = format!("block service {service}");
+    ClientError::Protocol { what }
+}

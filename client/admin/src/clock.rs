@@ -1,0 +1,238 @@
+//! Finds wrong clocks, and resets the future timestamps that they have left.
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+use std::fmt::{self, Display};
+
+use eggs_client::{Client, ClientError, Intent};
+use eggs_cluster::agreed_date;
+use eggs_proto::audit::ShardRepair;
+use eggs_proto::clock::{ClockSkew, FutureDates};
+use eggs_proto::damage::DataNews;
+use eggs_proto::shard::{JobProgress, ShardQuery, ShardReply, Usage};
+use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, Refusal, ShardId, Time};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use serde::Serialize;
+
+use crate::error::{AdminResult, ErrorContext as _, reject};
+use crate::format::time::show_log_ms;
+use crate::outcome::{ChangeReceipt, ReportVerdict};
+use crate::requests::{SHARDS_IN_FLIGHT, list_inodes};
+use crate::session::AdminSession;
+
+/// Inodes of one shard that are examined at the same time.
+const INODES_IN_FLIGHT: usize = 16;
+
+/// The date of the cluster, and the clocks that differ from it.
+#[derive(Debug, Serialize)]
+pub struct ClockReport {
+    date_ms: Time,
+    wrong: Vec<WrongClock>,
+    this_host_ahead_ms: Option<i64>,
+}
+
+#[derive(Debug, Serialize)]
+struct WrongClock {
+    node: String,
+    address: Option<String>,
+    #[serde(flatten)]
+    skew: ClockSkew,
+}
+
+/// Compares the clocks of all servers, and of this host, with the date of the cluster.
+///
+/// # Errors
+/// `Rejected` if no majority of the registry answers.
+pub async fn check_clocks(client: &Client) -> AdminResult<ClockReport> {
+    let (survey, map) = (client.cluster().survey_clocks().await, client.map());
+    let Some(date) = agreed_date(&survey.samples) else {
+        reject!("the date is unknown: no majority of the registry answers; see `eggscli status`");
+    };
+    let address_of = |node| map.node(node).map(|info| info.address.clone());
+    let wrong = survey.skewed.into_iter().map(|(node, skew)| WrongClock {
+        node: node.to_string(),
+        address: address_of(node).filter(|address| !address.is_empty()),
+        skew,
+    });
+    Ok(ClockReport {
+        date_ms: date,
+        wrong: wrong.collect(),
+        this_host_ahead_ms: ClockSkew::of(eggs_rpc::clock::wall(), date).map(|skew| skew.ahead_ms),
+    })
+}
+
+impl ClockReport {
+    /// Returns `Degraded` if a server has a wrong clock.
+    pub const fn verdict(&self) -> ReportVerdict {
+        ReportVerdict::Degraded.when(!self.wrong.is_empty())
+    }
+}
+
+impl Display for ClockReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "date of the cluster: {}", show_log_ms(self.date_ms))?;
+        for clock in &self.wrong {
+            let location = String::from_iter(clock.address.iter().map(|it| format!(" at {it}")));
+            writeln!(f, "{}{location} is {}", clock.node, clock.skew)?;
+        }
+        f.write_str(match self.wrong.len() {
+            0 => "the clocks of all servers agree\n",
+            _ => "on the hosts of these processes, type: timedatectl set-ntp true\n",
+        })?;
+        if let Some(ahead_ms) = self.this_host_ahead_ms {
+            write!(f, "the clock of this host is {}; ", ClockSkew { ahead_ms })?;
+            writeln!(f, "if it is right, correct the registry's hosts")?;
+        }
+        Ok(())
+    }
+}
+
+/// Counts the timestamps in the future, or moves them to the present. Needs the cluster secret.
+///
+/// # Errors
+/// `Rejected` if the clock of this host differs from the cluster's. A retry is safe.
+pub async fn reset_future_dates(
+    session: &AdminSession,
+    mode: Intent,
+) -> AdminResult<ChangeReceipt> {
+    let client = &session.client;
+    let (clocks, begin) = (check_clocks(client).await?, std::time::Instant::now());
+    // A cluster whose date is behind would take all recent dates for the future.
+    if let Some(ahead_ms) = clocks.this_host_ahead_ms {
+        reject!(
+            "cannot repair dates: the clock of this host is {}, compared with the cluster. \
+             Correct all clocks first; see `eggscli clock status`",
+            ClockSkew { ahead_ms }
+        );
+    }
+    let progress = session.count_items("shards", ShardId::all().count());
+    let found = &FutureCounts::default();
+    let shards = stream::iter(ShardId::all()).map(Ok);
+    let searched = shards.try_for_each_concurrent(SHARDS_IN_FLIGHT, async |shard| {
+        let usage: Usage = client.shard_query(shard, ShardQuery::Usage).await?;
+        let future = FutureDates {
+            now: clocks.date_ms.plus_ms(begin.elapsed().as_millis() as u64),
+            log_time: usage.log_time(),
+        };
+        let search = DateRepair {
+            client,
+            future,
+            mode,
+            found,
+        };
+        let result = search.repair_shard(shard).await;
+        result.map(|()| progress.advance(1))
+    });
+    searched.await.context("repair dates")?;
+    let (inodes, names, applied) = (found.inodes.get(), found.names.get(), mode == Intent::Do);
+    if applied || inodes + names == 0 {
+        let reported = client.report_data(DataNews::DatesRepaired).await;
+        reported.context("report the repair")?;
+    }
+    let what = format!("{inodes} inodes and {names} names");
+    let receipt = ChangeReceipt::new(match inodes + names {
+        0 => "no dates are in the future".to_owned(),
+        _ if applied => format!("moved the dates of {what} to the present"),
+        _ => format!("{what} have dates in the future; add --apply to move them to the present"),
+    });
+    let receipt = receipt.with("inodes", inodes).with("names", names);
+    Ok(receipt.with("applied", applied))
+}
+
+#[derive(Default)]
+struct FutureCounts {
+    inodes: Cell<u64>,
+    names: Cell<u64>,
+}
+
+/// The search for the future dates of one shard.
+#[derive(Clone, Copy)]
+struct DateRepair<'a> {
+    client: &'a Client,
+    future: FutureDates,
+    mode: Intent,
+    found: &'a FutureCounts,
+}
+
+impl DateRepair<'_> {
+    async fn repair_shard(self, shard: ShardId) -> Result<(), ClientError> {
+        if self.future.is_empty() {
+            return Ok(());
+        }
+        let queries: [fn(Option<InodeId>, u32) -> ShardQuery; 2] = [
+            |after, limit| ShardQuery::VisitDirectories { after, limit },
+            |after, limit| ShardQuery::VisitFiles { after, limit },
+        ];
+        for query in queries {
+            list_inodes(self.client, shard, query)
+                .try_for_each_concurrent(INODES_IN_FLIGHT, |inode| self.repair_inode(inode))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Repairs an inode and, if it is a directory, its names. Users may remove it meanwhile.
+    async fn repair_inode(self, inode: InodeId) -> Result<(), ClientError> {
+        if let Some(all) = unless_gone(self.client.stat(inode).await)? {
+            let times = [all.mtime, all.ctime, all.atime, all.created];
+            if times.into_iter().any(|time| self.future.contains(time)) {
+                self.found.inodes.update(|count| count + 1);
+                self.apply(ShardRepair::InodeDates { inode }).await?;
+            }
+        }
+        if inode.is_directory() {
+            let names = unless_gone(self.future_names(inode).await)?;
+            for name in names.unwrap_or_default() {
+                self.found.names.update(|count| count + 1);
+                let dir = inode;
+                unless_gone(self.apply(ShardRepair::NameDates { dir, name }).await)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The current and old names in a directory that have a future date.
+    async fn future_names(self, dir: InodeId) -> Result<BTreeSet<Name>, ClientError> {
+        let mut names = BTreeSet::new();
+        let mut after = None;
+        loop {
+            let page = self.client.snapshots(dir, after, LIST_ENTRIES_MAX).await?;
+            let last = page.snapshots.last().filter(|_| page.more);
+            after = last.map(|old| old.key.clone());
+            let versions = page.snapshots.into_iter();
+            let future = versions.filter(|old| self.future.contains(old.removed));
+            names.extend(future.map(|old| old.key.name));
+            if after.is_none() {
+                break;
+            }
+        }
+        let mut after = None;
+        // A removed directory has old versions only.
+        while let Some(page) = unless_gone(self.client.list(dir, after, LIST_ENTRIES_MAX).await)? {
+            after = page.cursor().filter(|_| page.more);
+            let entries = page.entries.into_iter();
+            let future = entries.filter(|entry| self.future.contains(entry.dentry.created));
+            names.extend(future.map(|entry| entry.name));
+            if after.is_none() {
+                break;
+            }
+        }
+        Ok(names)
+    }
+
+    async fn apply(self, repair: ShardRepair) -> Result<(), ClientError> {
+        const UNFINISHED: ShardReply = ShardReply::Progress(JobProgress { finished: false });
+        if self.mode == Intent::Do {
+            let shard = repair.shard();
+            while self.client.shard_change(shard, repair.clone()).await? == UNFINISHED {}
+        }
+        Ok(())
+    }
+}
+
+fn unless_gone<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match result {
+        Err(ClientError::Refused(Refusal::NotFound)) => Ok(None),
+        result => result.map(Some),
+    }
+}

@@ -1,0 +1,216 @@
+//! Empties disks permanently. The garbage collectors rebuild their blocks on other disks.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use eggs_client::Client;
+use eggs_proto::{BlockServiceId, ClusterMap, InodeId, ServiceState, ShardId, StorageClass};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde::Serialize;
+
+use crate::disks::{DiskReport, set_disk_state};
+use crate::error::{AdminResult, ErrorContext as _, reject};
+use crate::format::size::show_size;
+use crate::format::{show_list, to_strings};
+use crate::outcome::ChangeReceipt;
+use crate::requests::{SHARDS_IN_FLIGHT, fetch_map, list_files_on_disk};
+use crate::session::AdminSession;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// How to drain disks.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct DrainOptions {
+    /// Skip the check that the other disks can take the blocks.
+    pub force: bool,
+    /// Return only when the disks are empty.
+    pub wait: bool,
+}
+
+/// A disk, and what draining it would need.
+#[derive(Debug, Serialize)]
+pub struct DrainPreview {
+    #[serde(flatten)]
+    disk: DiskReport,
+    #[serde(flatten)]
+    capacity: DrainCapacity,
+    domains_needed: usize,
+    /// Why the disk cannot be drained; `None` if it can.
+    pub objection: Option<String>,
+}
+
+/// What a drain moves within one storage class, and what the other writable disks offer.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+struct DrainCapacity {
+    moving_bytes: u64,
+    room_bytes: u64,
+    domains_left: usize,
+}
+
+/// Checks whether one disk can be drained. Returns `None` if the disk is unknown.
+///
+/// # Errors
+/// Fails if the registry or the shard of the root directory is unreachable.
+pub async fn preview_drain(
+    client: &Client,
+    disk: BlockServiceId,
+) -> AdminResult<Option<DrainPreview>> {
+    let map = fetch_map(client).await?;
+    let Some(info) = map.service(disk) else {
+        return Ok(None);
+    };
+    let capacity = DrainCapacity::new(&map, &[disk].into(), info.class);
+    let domains_needed = count_needed_domains(client).await?;
+    Ok(Some(DrainPreview {
+        disk: DiskReport::new(info),
+        objection: capacity.objection(info.class, domains_needed),
+        capacity,
+        domains_needed,
+    }))
+}
+
+/// Decommissions disks, and reports how many files still have blocks on them.
+///
+/// # Errors
+/// `Rejected`, without any change, if a disk is unknown or the others lack space or failure
+/// domains. A retry is safe.
+pub async fn drain_disks(
+    session: &AdminSession,
+    disks: &BTreeSet<BlockServiceId>,
+    options: DrainOptions,
+) -> AdminResult<ChangeReceipt> {
+    let client = &session.client;
+    let (map, mut classes) = (fetch_map(client).await?, BTreeSet::new());
+    for &disk in disks {
+        match map.service(disk) {
+            Some(info) => classes.insert(info.class),
+            None => reject!("there is no disk {disk}; see `eggscli disk list`"),
+        };
+    }
+    for class in classes.into_iter().filter(|_| !options.force) {
+        let needed = count_needed_domains(client).await?;
+        if let Some(objection) = DrainCapacity::new(&map, disks, class).objection(class, needed) {
+            reject!("{objection}; nothing was changed (add --force to drain anyway)");
+        }
+    }
+    for &disk in disks {
+        set_disk_state(client, disk, ServiceState::Decommissioned).await?;
+    }
+    let mut left = count_files(client, disks).await?;
+    let (progress, begin) = (session.count_items("files moved", left), Instant::now());
+    while options.wait && left > 0 {
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let before = std::mem::replace(&mut left, count_files(client, disks).await?);
+        progress.advance(before.saturating_sub(left) as u64);
+    }
+    let names = show_list(disks);
+    let message = match left {
+        0 => format!("{names}: empty; it can be taken away"),
+        _ => format!(
+            "{names}: {left} files are being moved away\n`eggscli disk drain --wait` shows the \
+             progress; `eggscli disk set DISK active` cancels the drain"
+        ),
+    };
+    Ok(ChangeReceipt::new(message)
+        .with("services", to_strings(disks))
+        .with("files_left", left)
+        .with("seconds", begin.elapsed().as_secs_f64()))
+}
+
+/// Returns the width of the widest erasure scheme in the root directory's policy.
+async fn count_needed_domains(client: &Client) -> AdminResult<usize> {
+    let policies = client.policies(InodeId::ROOT).await;
+    let policies = policies.context("read the policies of /")?;
+    let widths = policies.extent.rows.iter().map(|row| row.scheme.blocks());
+    Ok(widths.max().unwrap_or(1))
+}
+
+async fn count_files(client: &Client, disks: &BTreeSet<BlockServiceId>) -> AdminResult<usize> {
+    let lists_of = |&disk| ShardId::all().map(move |shard| list_files_on_disk(client, shard, disk));
+    let counts = stream::iter(disks.iter().flat_map(lists_of))
+        .map(|files| files.try_fold(0, async |count, _| Ok(count + 1)))
+        .buffered(SHARDS_IN_FLIGHT);
+    let total = counts.try_fold(0, async |sum, count| Ok(sum + count));
+    total.await.context("count the files on the disks")
+}
+
+impl DrainCapacity {
+    fn new(map: &ClusterMap, drained: &BTreeSet<BlockServiceId>, class: StorageClass) -> Self {
+        let disks = map.services.iter().filter(|info| info.class == class);
+        let (leaving, mut staying): (Vec<_>, _) =
+            disks.partition(|it| drained.contains(&it.service));
+        staying.retain(|info| info.state.takes_writes());
+        Self {
+            moving_bytes: leaving.iter().map(|info| info.used_bytes).sum(),
+            room_bytes: staying.iter().map(|info| info.available_bytes).sum(),
+            domains_left: BTreeSet::from_iter(staying.iter().map(|info| info.domain)).len(),
+        }
+    }
+
+    fn objection(&self, class: StorageClass, needed: usize) -> Option<String> {
+        let (moving, room) = (show_size(self.moving_bytes), show_size(self.room_bytes));
+        let left = self.domains_left;
+        Some(if self.moving_bytes > self.room_bytes {
+            format!("{moving} must move, but the other {class} disks have room for {room}")
+        } else if left < needed {
+            format!("{left} failure domains with {class} disks would remain; files need {needed}")
+        } else {
+            return None;
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use eggs_proto::{BlockServiceInfo, FailureDomainId, NodeId, ProcessRole, Time};
+
+    use super::*;
+
+    fn map_of(domains: u32, used_bytes: u64, available_bytes: u64) -> ClusterMap {
+        let service = |number: u32| BlockServiceInfo {
+            service: BlockServiceId(u64::from(number)),
+            node: NodeId::new(ProcessRole::Blocks, number),
+            domain: FailureDomainId(number),
+            class: StorageClass::Hdd,
+            state: ServiceState::Active,
+            capacity_bytes: used_bytes + available_bytes,
+            available_bytes,
+            used_bytes,
+            blocks: 1,
+            last_seen: Time(0),
+        };
+        ClusterMap {
+            services: (1..=domains).map(service).collect(),
+            ..ClusterMap::default()
+        }
+    }
+
+    #[test]
+    fn a_drain_needs_room_and_failure_domains_elsewhere() {
+        let leaving = BTreeSet::from([BlockServiceId(1), BlockServiceId(2)]);
+        let hdd = StorageClass::Hdd;
+        let objection = |map: &ClusterMap, needed| {
+            DrainCapacity::new(map, &leaving, hdd).objection(hdd, needed)
+        };
+        assert_eq!(objection(&map_of(16, 100, 50), 14), None);
+        let narrow = objection(&map_of(15, 100, 50), 14).unwrap();
+        assert!(narrow.starts_with("13 failure domains with hdd disks"));
+        let full = map_of(16, 100, 10);
+        let no_room = objection(&full, 14).unwrap();
+        assert!(no_room.ends_with("hdd disks have room for 140B"));
+        assert_eq!(
+            DrainCapacity::new(&full, &leaving, hdd),
+            DrainCapacity {
+                moving_bytes: 200,
+                room_bytes: 140,
+                domains_left: 14,
+            }
+        );
+        let mut map = map_of(17, 100, 50);
+        for info in &mut map.services[4..8] {
+            info.state = ServiceState::NoWrite;
+        }
+        assert!(objection(&map, 14).is_some());
+        assert_eq!(objection(&map, 11), None);
+    }
+}

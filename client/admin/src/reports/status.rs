@@ -1,0 +1,249 @@
+//! The overview of a cluster: health, usage, processes and disks.
+
+use std::fmt::{self, Display};
+use std::time::Duration;
+
+use eggs_client::{Client, ClientError, Statistics};
+use eggs_cluster::ClusterClient;
+use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
+use eggs_proto::shard::{ShardQuery, ShardReply};
+use eggs_proto::{ClusterMap, GroupId, SHARD_COUNT, ShardId};
+use futures::stream::{self, StreamExt as _};
+use serde::Serialize;
+
+use super::damage::DamageSummary;
+use crate::disks::DiskList;
+use crate::error::{AdminResult, ErrorContext as _};
+use crate::format::size::show_size;
+use crate::format::table::TextTable;
+use crate::format::time::show_span;
+use crate::format::to_strings;
+use crate::outcome::ReportVerdict;
+use crate::requests::fetch_map;
+
+/// A process counts as down after this time without a heartbeat.
+const SILENT_MS: u64 = 8000;
+/// The timeout of a second query to shards that were late. An election takes less.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(5);
+const SHARDS_IN_FLIGHT: usize = 32;
+
+/// The health, usage, processes and disks of a cluster.
+#[derive(Debug, Serialize)]
+pub struct StatusReport {
+    health: HealthReport,
+    epoch: u64,
+    #[serde(flatten)]
+    statistics: Statistics,
+    nodes: Vec<ProcessSummary>,
+    services: DiskList,
+    groups: Vec<GroupSummary>,
+    #[serde(flatten)]
+    source: StatusSource,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum StatusSource {
+    Leader { data: DamageSummary },
+    Replica { answered_by: String },
+}
+
+#[derive(Debug, Serialize)]
+struct ProcessSummary {
+    node: String,
+    address: String,
+    last_seen_ms_ago: u64,
+    leads: usize,
+}
+
+#[derive(Debug, Serialize)]
+struct GroupSummary {
+    group: String,
+    leader: Option<String>,
+    replicas: Vec<String>,
+}
+
+/// Fetches the status from the registry and the shards.
+///
+/// # Errors
+/// Fails if the registry has no leader; [`fetch_last_known_status`] may then explain why.
+pub async fn fetch_status(client: &Client) -> AdminResult<StatusReport> {
+    let mut health = client.health().await.context("ask the registry")?;
+    let map = fetch_map(client).await?;
+    let statistics = client.statistics().await.context("fetch the usage")?;
+    if health.severity == Severity::Ok
+        && statistics.unknown_shards > 0
+        && let Some(finding) = find_unreachable_shard(client).await
+    {
+        // The registry may know the cause by now.
+        health = client.health().await.context("ask the registry")?;
+        if health.severity == Severity::Ok {
+            health = HealthReport::of(vec![finding]);
+        }
+    }
+    let data = DamageSummary::fetch(client).await?;
+    let source = StatusSource::Leader { data };
+    Ok(StatusReport::new(health, &map, statistics, source))
+}
+
+/// Asks any registry process for its last state. Returns `None` unless that shows a problem.
+pub async fn fetch_last_known_status(cluster: &ClusterClient) -> Option<StatusReport> {
+    let known = cluster.last_known(Duration::from_secs(2)).await;
+    let known = known.filter(|known| !known.health.findings.is_empty())?;
+    let unknown = Statistics {
+        unknown_shards: SHARD_COUNT,
+        ..Statistics::default()
+    };
+    let answered_by = known.node.to_string();
+    let source = StatusSource::Replica { answered_by };
+    Some(StatusReport::new(known.health, &known.map, unknown, source))
+}
+
+/// The registry learns late of shards that have stopped, and never of those that only this host
+/// cannot reach.
+async fn find_unreachable_shard(client: &Client) -> Option<HealthFinding> {
+    let client = client.with_timeout(RETRY_TIMEOUT);
+    let ask = |shard| client.shard_query::<ShardReply>(shard, ShardQuery::Usage);
+    let mut answers = stream::iter(ShardId::all())
+        .map(ask)
+        .buffer_unordered(SHARDS_IN_FLIGHT);
+    while let Some(answer) = answers.next().await {
+        if let Err(error @ (ClientError::Unreachable { .. } | ClientError::Deadline { .. })) =
+            answer
+        {
+            return Some(HealthFinding {
+                code: "SERVER_UNREACHABLE".into(),
+                severity: Severity::Degraded,
+                what: format!("shards do not answer this host: {error}"),
+                affects: "requests for their files block; check the network to the shard servers"
+                    .into(),
+                remedy: "eggscli meta status".into(),
+            });
+        }
+    }
+    None
+}
+
+/// Returns the stable name of a severity.
+pub const fn severity_name(severity: Severity) -> &'static str {
+    match severity {
+        Severity::Ok => "ok",
+        Severity::Degraded => "degraded",
+        Severity::Down => "down",
+    }
+}
+
+impl StatusReport {
+    fn new(
+        health: HealthReport,
+        map: &ClusterMap,
+        usage: Statistics,
+        source: StatusSource,
+    ) -> Self {
+        let leaders = || map.groups.iter().filter_map(|group| group.leader);
+        let nodes = map.nodes.iter().map(|info| ProcessSummary {
+            node: info.node.to_string(),
+            address: info.address.clone(),
+            last_seen_ms_ago: map.time.ms_since(info.last_seen),
+            leads: leaders().filter(|leader| *leader == info.node).count(),
+        });
+        let groups = (0..).zip(&map.groups).map(|(number, info)| GroupSummary {
+            group: GroupId(number).to_string(),
+            leader: info.leader.map(|leader| leader.to_string()),
+            replicas: to_strings(&info.replicas),
+        });
+        Self {
+            health,
+            epoch: map.epoch.0,
+            statistics: usage,
+            nodes: nodes.collect(),
+            services: DiskList::new(map),
+            groups: groups.collect(),
+            source,
+        }
+    }
+
+    /// Returns `Degraded` unless the leader of the registry reports a healthy cluster.
+    pub fn verdict(&self) -> ReportVerdict {
+        let has_leader = matches!(self.source, StatusSource::Leader { .. });
+        ReportVerdict::Degraded.when(!has_leader || self.health.severity != Severity::Ok)
+    }
+}
+
+impl Display for StatusReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "health: {}", severity_name(self.health.severity))?;
+        for finding in &self.health.findings {
+            let severity = severity_name(finding.severity);
+            writeln!(f, "  {} ({severity}): {}", finding.code, finding.what)?;
+            writeln!(f, "    affects: {}", finding.affects)?;
+            writeln!(f, "    next: {}", finding.remedy)?;
+        }
+        match &self.source {
+            StatusSource::Leader { data } => writeln!(f, "{data}{}", show_files(&self.statistics))?,
+            StatusSource::Replica { answered_by } => {
+                writeln!(f, "\nthe processes, as {answered_by} last knew them:")?;
+                let mut nodes = self.nodes.iter();
+                return nodes.try_for_each(|it| writeln!(f, "  {} {}", it.node, it.address));
+            }
+        }
+        for usage in &self.statistics.classes {
+            let sizes = [usage.used_bytes, usage.available_bytes];
+            let [used, available] = sizes.map(show_size);
+            let (class, total) = (usage.class, show_size(usage.capacity_bytes));
+            writeln!(f, "{class}: {used} used, {available} available of {total}")?;
+        }
+        let (mut table, mut led) = (TextTable::new("PROCESS|ADDRESS|>LAST SEEN|>LEADS"), 0);
+        for process in &self.nodes {
+            let seen = format!("{} ago", show_span(process.last_seen_ms_ago));
+            table.add_row(&[&process.node, &process.address, &seen, &process.leads]);
+            // The map keeps the last leader of a group, also after its death.
+            if process.last_seen_ms_ago < SILENT_MS {
+                led += process.leads;
+            }
+        }
+        writeln!(f, "groups: {led} of {} have a leader", self.groups.len())?;
+        write!(f, "\n{table}\n{}", self.services)
+    }
+}
+
+/// One line about all files, as far as the shards answer.
+fn show_files(statistics: &Statistics) -> String {
+    let unknown = statistics.unknown_shards;
+    let reason = format!("{unknown} of {SHARD_COUNT} shards do not answer");
+    if unknown == SHARD_COUNT {
+        return format!("files: unknown, {reason}");
+    }
+    let counted = format!(
+        "files: {}, directories: {}, being written: {}, bytes: {} ({} on disks)",
+        statistics.files,
+        statistics.directories,
+        statistics.transients,
+        show_size(statistics.bytes),
+        show_size(statistics.physical_bytes),
+    );
+    match unknown {
+        0 => counted,
+        _ => format!("{counted}, and more: {reason}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_silent_shards_are_not_counted_as_none() {
+        let line = |unknown_shards| {
+            show_files(&Statistics {
+                files: 7,
+                unknown_shards,
+                ..Statistics::default()
+            })
+        };
+        let unknown = "files: unknown, 256 of 256 shards do not answer";
+        assert_eq!(line(SHARD_COUNT), unknown);
+        assert!(line(0).starts_with("files: 7,") && !line(0).contains("answer"));
+        assert!(line(3).contains("files: 7,") && line(3).contains("3 of 256 shards"));
+    }
+}

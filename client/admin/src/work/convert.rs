@@ -1,0 +1,210 @@
+//! Re-encodes files whose scheme or storage class differs from the policy of their directory.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fmt::{self, Display};
+use std::path::Path;
+
+use eggs_client::{ClassDomains, Client, ConversionWalk, OutdatedFile};
+use eggs_proto::conversion::ConversionScope;
+use eggs_proto::settings::SettingChange;
+use eggs_proto::{Scheme, StorageClass};
+use serde::Serialize;
+
+use crate::error::{AdminResult, ErrorContext as _, reject};
+use crate::format::size::show_size;
+use crate::format::table::TextTable;
+use crate::format::time::show_log;
+use crate::outcome::ChangeReceipt;
+use crate::requests::{fetch_settings, resolve_path};
+use crate::session::{AdminSession, ProgressStep};
+
+/// The running conversions, the oldest first.
+#[derive(Debug, Serialize)]
+pub struct ConversionList {
+    conversions: Vec<RunningConversion>,
+}
+
+#[derive(Debug, Serialize)]
+struct RunningConversion {
+    requested: String,
+    path: String,
+}
+
+/// What a conversion would do. Blocks that several files share count for each of them.
+#[derive(Debug, Default, Serialize)]
+pub struct ConversionPreview {
+    examined: usize,
+    files: u64,
+    bytes: u64,
+    changes: Vec<LayoutChange>,
+    warning: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct LayoutChange {
+    from: String,
+    to: String,
+    bytes: u64,
+    physical_bytes: u64,
+    physical_bytes_after: u64,
+}
+
+/// Lists the running conversions.
+///
+/// # Errors
+/// Fails if the registry is unreachable, or the client lacks the cluster secret.
+pub async fn list_conversions(client: &Client) -> AdminResult<ConversionList> {
+    let mut requests = Vec::from_iter(fetch_settings(client).await?.conversions.into_values());
+    requests.sort_by_key(|request| request.requested);
+    let conversions = Vec::from_iter(requests.into_iter().map(|request| RunningConversion {
+        requested: show_log(request.requested),
+        path: request.path,
+    }));
+    Ok(ConversionList { conversions })
+}
+
+/// Asks the collectors to convert a file or a tree. It does not wait for them.
+///
+/// # Errors
+/// Fails if the path does not exist, or the client lacks the cluster secret. A retry is safe.
+pub async fn start_conversion(client: &Client, path: &Path) -> AdminResult<ChangeReceipt> {
+    let (scope, shown) = (resolve_scope(client, path).await?, path.to_string_lossy());
+    let (action, path) = (format!("convert {shown}"), shown.to_string());
+    let policies = client.policies(scope.dir).await.context(&action)?;
+    let change = SettingChange::Convert { scope, path };
+    client.change_setting(change).await.context(action)?;
+    let warning = check_width(client, policies.extent.rows.iter().map(|row| row.scheme));
+    let mut message =
+        format!("the collectors convert {shown}; `eggscli gc status` shows their progress");
+    message.extend(warning.iter().map(|warning| format!("\n{warning}")));
+    let receipt = ChangeReceipt::new(message).with("requested", shown);
+    Ok(receipt.with("warning", warning))
+}
+
+/// Cancels a conversion, by the path of its request or by the current path of its target.
+///
+/// # Errors
+/// `Rejected` if no such conversion is running.
+pub async fn cancel_conversion(client: &Client, path: &Path) -> AdminResult<ChangeReceipt> {
+    let running = fetch_settings(client).await?.conversions;
+    let shown = path.to_string_lossy();
+    let scope = match running.iter().find(|(_, request)| request.path == shown) {
+        Some((scope, _)) => *scope,
+        None => resolve_scope(client, path).await?,
+    };
+    if !running.contains_key(&scope) {
+        reject!("{shown} is not being converted; `eggscli gc convert` lists the conversions");
+    }
+    let cancelled = client.change_setting(SettingChange::CancelConversion(scope));
+    cancelled.await.context("cancel the conversion")?;
+    let message = format!("the conversion of {shown} is cancelled; converted files stay converted");
+    Ok(ChangeReceipt::new(message).with("cancelled", shown))
+}
+
+/// Walks a tree, and sums up what a conversion would change.
+///
+/// # Errors
+/// Fails if the path does not exist, or a shard is unreachable.
+pub async fn preview_conversion(
+    session: &AdminSession,
+    path: &Path,
+) -> AdminResult<ConversionPreview> {
+    let (client, action) = (&session.client, format!("examine {}", path.display()));
+    let mut walk = ConversionWalk::new(resolve_scope(client, path).await?);
+    let progress = (session.begin_step)(ProgressStep::Search);
+    let (totals, mut preview) = (
+        RefCell::<OutdatedTotals>::default(),
+        ConversionPreview::default(),
+    );
+    while let Some(batch) = walk.next(client).await {
+        let batch = batch.context(&action)?;
+        let add_file = async |file: OutdatedFile| totals.borrow_mut().add_file(&file);
+        if let Some((_, error)) = batch.visit(client, add_file).await.pop() {
+            return Err(error).context(action);
+        }
+        preview.examined += batch.files();
+        progress.advance(batch.files() as u64);
+    }
+    let totals = totals.take();
+    preview.files = totals.files;
+    preview.warning = check_width(client, totals.bytes.keys().map(|[_, (scheme, _)]| *scheme));
+    for (layouts, [bytes, physical_bytes, physical_bytes_after]) in totals.bytes {
+        let [from, to] = layouts.map(|(scheme, class)| format!("{scheme} on {class}"));
+        preview.bytes = preview.bytes.saturating_add(bytes);
+        preview.changes.push(LayoutChange {
+            from,
+            to,
+            bytes,
+            physical_bytes,
+            physical_bytes_after,
+        });
+    }
+    Ok(preview)
+}
+
+#[derive(Default)]
+struct OutdatedTotals {
+    files: u64,
+    /// Bytes of content, and their space before and after, by the old and the new layout.
+    bytes: BTreeMap<[(Scheme, StorageClass); 2], [u64; 3]>,
+}
+
+impl OutdatedTotals {
+    fn add_file(&mut self, file: &OutdatedFile) {
+        self.files += u64::from(file.is_first);
+        for outdated in &file.extents {
+            let (extent, after) = (&outdated.extent, outdated.layout().physical_bytes());
+            let layouts = [outdated.stored, (outdated.plan.scheme, outdated.plan.class)];
+            let sums = self.bytes.entry(layouts).or_default().iter_mut();
+            for (sum, bytes) in sums.zip([extent.size, extent.physical_bytes(), after]) {
+                *sum = sum.saturating_add(bytes);
+            }
+        }
+    }
+}
+
+async fn resolve_scope(client: &Client, path: &Path) -> AdminResult<ConversionScope> {
+    let found = resolve_path(client, path, "convert").await?;
+    let file = Some(found.inode).filter(|inode| !inode.is_directory());
+    let dir = file.map_or(found.inode, |_| found.parent);
+    Ok(ConversionScope { dir, file })
+}
+
+/// Returns a warning if the widest scheme needs more failure domains than the cluster has.
+fn check_width(client: &Client, schemes: impl Iterator<Item = Scheme>) -> Option<String> {
+    let widest = schemes.max_by_key(|scheme| scheme.blocks())?;
+    let (needed, domains) = (widest.blocks(), ClassDomains::of(&client.map()).most());
+    (needed > domains).then_some(format!(
+        "warning: {widest} needs {needed} failure domains, and the cluster has {domains}; such \
+         files wait until you add hosts or change the policy"
+    ))
+}
+
+impl Display for ConversionList {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut table = TextTable::new("REQUESTED|PATH");
+        for conversion in &self.conversions {
+            table.add_row(&[&conversion.requested, &conversion.path]);
+        }
+        table.or_message("no conversion is under way").fmt(f)
+    }
+}
+
+impl Display for ConversionPreview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (files, examined) = (self.files, self.examined);
+        if files == 0 {
+            return writeln!(f, "all {examined} files follow their policies");
+        }
+        let mut table = TextTable::new("FROM|TO|CONTENT|ON DISKS|AFTERWARDS");
+        for row in &self.changes {
+            let sizes = [row.bytes, row.physical_bytes, row.physical_bytes_after];
+            let [content, before, after] = sizes.map(show_size);
+            table.add_row(&[&row.from, &row.to, &content, &before, &after]);
+        }
+        write!(f, "{table}{files} of {examined} files would be converted, ")?;
+        writeln!(f, "{}; --apply starts that", show_size(self.bytes))?;
+        self.warning.iter().try_for_each(|it| writeln!(f, "{it}"))
+    }
+}

@@ -1,0 +1,68 @@
+//! `authority list|invite|revoke|replace|finish`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use eggs_admin::AdminSession;
+use eggs_admin::access::authority::AwaitedHolders::{All, RunningServers};
+use eggs_admin::access::authority::{
+    finish_replacement, invite_host, list_certificates, replace_authority, revoke_holders,
+};
+use eggs_proto::credential::{BadHolderName, CertificateHolder, TOKEN_NAMES_MAX};
+
+use crate::output::{OutputFormat, VerbResult};
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum AuthorityVerb {
+    /// List the newest certificate of each server and client that has connected.
+    List,
+    /// Write a single-use token with which a new host obtains its credentials within a day.
+    Invite {
+        /// The token file to create. Pass it to `eggscli secret join` on the new host.
+        file: PathBuf,
+        /// Processes such as blocks7, or client secrets such as client-host7.
+        #[arg(required = true, num_args = 1..=TOKEN_NAMES_MAX)]
+        names: Vec<CertificateHolder>,
+    },
+    /// Revoke all credentials and tokens that were issued for these names so far.
+    Revoke {
+        /// Processes such as blocks7, client secrets such as client-host7, or identity:NAME for an
+        /// identity that a restored registry does not know.
+        #[arg(required = true, value_parser = parse_revocable)]
+        names: Vec<String>,
+    },
+    /// Rotate the authority's key. Running servers and clients renew their certificates
+    /// automatically. Afterwards, run `authority finish`.
+    Replace,
+    /// Stop trusting the previous authority, once all its certificates are renewed.
+    Finish {
+        /// How long to wait for the renewals.
+        #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+        wait: u64,
+        /// Wait only for running servers. Other servers and clients that have not renewed their
+        /// certificates need new credentials afterwards.
+        #[arg(long)]
+        force: bool,
+    },
+}
+
+impl AuthorityVerb {
+    pub(super) async fn run(self, admin: &AdminSession, format: OutputFormat) -> VerbResult {
+        let client = &admin.client;
+        match self {
+            Self::List => format.print(&list_certificates(client).await?),
+            Self::Invite { file, names } => format.print(&invite_host(client, file, &names).await?),
+            Self::Revoke { names } => format.print(&revoke_holders(client, &names).await?),
+            Self::Replace => format.print(&replace_authority(client).await?),
+            Self::Finish { wait, force } => {
+                let awaited = if force { RunningServers } else { All };
+                format.print(&finish_replacement(admin, awaited, Duration::from_secs(wait)).await?)
+            }
+        }
+    }
+}
+
+fn parse_revocable(name: &str) -> Result<String, BadHolderName> {
+    let is_valid = CertificateHolder::is_revocable(name);
+    is_valid.then(|| name.to_owned()).ok_or(BadHolderName)
+}

@@ -1,0 +1,23 @@
+//! Argument values that several operator verbs share.
+
+use eggs_admin::format::size::parse_size;
+use eggs_client::Intent;
+use eggs_proto::settings::BYTE_RATE_MIN;
+
+/// A limit per second. `None` removes the limit.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RateArgument(pub(super) Option<u64>);
+
+/// Parses bytes per second, or the word `unset`.
+pub(super) fn parse_bandwidth(text: &str, unset: &str) -> Result<RateArgument, String> {
+    match parse_size(text.trim_end_matches("/s")) {
+        Ok(rate @ BYTE_RATE_MIN..) => Ok(RateArgument(Some(rate))),
+        _ if text == unset => Ok(RateArgument(None)),
+        _ => Err(format!("expected a rate of at least 100K, or `{unset}`")),
+    }
+}
+
+/// Without its confirming option, a verb is a dry run.
+pub(super) const fn run_mode(apply: bool) -> Intent {
+    if apply { Intent::Do } else { Intent::Plan }
+}
