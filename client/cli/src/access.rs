@@ -4,6 +4,7 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use eggs_admin::ErrorContext as _;
 use eggs_client::{Client, ClientConfig, ReadCache, credentials};
 use eggs_cluster::ClusterClient;
 use eggs_rpc::{ClientLimits, Credentials, PeerRole};
@@ -45,9 +46,7 @@ pub(crate) async fn connect(args: &GlobalOptions) -> Result<Client, VerbFailure>
     config.connect_timeout = config.connect_timeout.min(config.timeout);
     config.cache = cache(args)?;
     let connected = Client::connect(config).await;
-    let client = connected.map_err(|error| {
-        VerbFailure::remote("reach", format!("the cluster at {}", args.registry), &error)
-    })?;
+    let client = connected.context(format!("connect to the cluster at {}", args.registry))?;
     known.write(&client.map());
     Ok(client)
 }
@@ -87,22 +86,12 @@ pub(crate) fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {
 }
 
 fn credentials(args: &GlobalOptions, registry: &[SocketAddr]) -> Result<Credentials, VerbFailure> {
-    if let Some(path) = args.cluster_secret_file.as_deref() {
-        return Credentials::from_file(path, PeerRole::Server)
-            .map_err(|error| VerbFailure::new(ExitStatus::Failed, error.to_string()));
-    }
-    Credentials::from_file(&client_secret_file(args, registry)?, PeerRole::Client)
-        .map_err(|error| VerbFailure::new(ExitStatus::Failed, error.to_string()))
-}
-
-fn client_secret_file(
-    args: &GlobalOptions,
-    registry: &[SocketAddr],
-) -> Result<PathBuf, VerbFailure> {
-    match &args.secret_file {
-        Some(path) => Ok(path.clone()),
-        None => default_secret(args, registry),
-    }
+    let (path, role) = match (&args.cluster_secret_file, &args.secret_file) {
+        (Some(path), _) => (path.clone(), PeerRole::Server),
+        (None, Some(path)) => (path.clone(), PeerRole::Client),
+        (None, None) => (default_secret(args, registry)?, PeerRole::Client),
+    };
+    Ok(Credentials::from_file(&path, role)?)
 }
 
 /// The secret that `eggsrun` published. Without one, the error says whether a cluster runs at all.
@@ -122,7 +111,7 @@ fn default_secret(args: &GlobalOptions, registry: &[SocketAddr]) -> Result<PathB
             "`eggsrun --dir ~/eggsfs`"
         };
         let sentence = format!(
-            "cannot reach the cluster at {}: nothing listens there; give --registry, or start it: {start}",
+            "cannot reach the cluster at {}: no process listens on that address; give --registry, or start it: {start}",
             args.registry
         );
         return Err(VerbFailure::new(ExitStatus::Unreachable, sentence));

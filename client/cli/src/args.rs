@@ -3,10 +3,10 @@
 use std::fs::File;
 use std::path::PathBuf;
 
+use eggs_admin::format::size::parse_size;
 use eggs_client::ReadFrom;
 
 use crate::failure::VerbFailure;
-use crate::format::size::parse_size;
 use crate::output::OutputFormat;
 
 /// Describes the cluster of a host with the Debian packages. `eggsfs-setup` writes it, so that the

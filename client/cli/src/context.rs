@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use eggs_admin::AdminSession;
 use eggs_client::{Client, ClientError, FollowLast, Resolved};
-use eggs_proto::{ClusterMap, Name, NewAttributes};
-use rustix::fs::{FileType, Mode};
+use eggs_proto::{ClusterMap, NewAttributes};
+use rustix::fs::Mode;
 
 use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
@@ -36,7 +36,6 @@ impl CommandSession {
         Ok(VerbContext {
             client,
             format: self.options.format(),
-            part_bytes: crate::upload_parts::PART_BYTES,
         })
     }
 
@@ -59,12 +58,9 @@ impl CommandSession {
 }
 
 /// The connection that a verb works with.
-#[derive(Clone)]
 pub(crate) struct VerbContext {
     pub(crate) client: Client,
     pub(crate) format: OutputFormat,
-    /// Least size of the parts of a large upload, in bytes.
-    pub(crate) part_bytes: u64,
 }
 
 impl VerbContext {
@@ -84,7 +80,7 @@ impl VerbContext {
     ) -> Result<Resolved, VerbFailure> {
         if let Some(roots) = self.roots_at(path) {
             let sentence = format!(
-                "cannot {doing} `/`: it is only a list of directories, /{}",
+                "cannot {doing} `/`: this identity has several roots; choose one of /{}",
                 roots.join(" /")
             );
             return Err(VerbFailure::new(ExitStatus::Failed, sentence));
@@ -108,45 +104,15 @@ impl VerbContext {
     }
 }
 
-/// Attributes of new files of this user. Permissions follow the umask.
-pub(crate) fn attributes(mode: u32) -> NewAttributes {
-    NewAttributes {
-        mode: mode & !umask(),
-        uid: rustix::process::getuid().as_raw(),
-        gid: rustix::process::getgid().as_raw(),
-        mtime: None,
-        atime: None,
-    }
-}
-
-/// The mode for a copy that this user owns. Another owner's program must not run as this user.
-/// A directory, which the type in `mode` tells, keeps its setgid bit.
-pub(crate) fn copied_mode(mode: u32, uid: u32, gid: u32) -> u32 {
-    let mut kept = Mode::from_raw_mode(0o7777);
-    kept.set(Mode::SUID, uid == rustix::process::getuid().as_raw());
-    kept.set(
-        Mode::SGID,
-        FileType::from_raw_mode(mode).is_dir() || gid == rustix::process::getgid().as_raw(),
-    );
-    mode & kept.as_raw_mode()
-}
-
-/// The umask of the process. Reading it means setting it.
-fn umask() -> u32 {
+/// The attributes of a new inode of this user, with the umask applied to `mode`.
+pub(crate) fn masked_attributes(mode: u32) -> NewAttributes {
+    // Reading the umask means setting it.
     let mask = rustix::process::umask(Mode::from_raw_mode(0o077));
     rustix::process::umask(mask);
-    mask.as_raw_mode()
+    eggs_client::own_attributes(mode & !mask.as_raw_mode())
 }
 
 /// Formats a path or name.
 pub(crate) fn show(path: &OsStr) -> String {
     String::from_utf8_lossy(path.as_bytes()).into_owned()
-}
-
-/// Formats a name in a listing. Control characters must not reach the terminal.
-pub(crate) fn show_name(name: &Name) -> String {
-    let text = String::from_utf8_lossy(name.as_bytes());
-    text.chars()
-        .map(|c| if c.is_control() { '?' } else { c })
-        .collect()
 }

@@ -2,8 +2,9 @@
 
 use std::fmt::Display;
 
+use eggs_admin::reports::rows::show_printable;
 use eggs_admin::{AdminError, ReportVerdict};
-use eggs_client::ClientError;
+use eggs_client::{ClientError, PathCause, PathError};
 use eggs_proto::Refusal;
 
 /// Exit codes.
@@ -49,6 +50,20 @@ pub enum VerbFailure {
 }
 
 impl VerbFailure {
+    /// Prints the message to standard error.
+    pub(crate) fn print(&self) {
+        if let Self::Said { sentence, .. } = self {
+            eprintln!("eggscli: {sentence}");
+        }
+    }
+
+    pub(crate) const fn exit_status(&self) -> ExitStatus {
+        match self {
+            Self::BrokenPipe => ExitStatus::Fine, // the reader has seen enough
+            Self::Said { exit, .. } => *exit,
+        }
+    }
+
     /// A failure of any kind.
     pub(crate) fn new(exit: ExitStatus, sentence: impl Into<String>) -> Self {
         let sentence = sentence.into();
@@ -99,6 +114,17 @@ impl From<AdminError> for VerbFailure {
             AdminError::Io { .. } | AdminError::NeedsClusterSecret | AdminError::Rejected(_) => {
                 Self::new(ExitStatus::Failed, error.to_string())
             }
+        }
+    }
+}
+
+impl From<PathError> for VerbFailure {
+    fn from(error: PathError) -> Self {
+        let path = show_printable(error.path.display().to_string());
+        match &error.cause {
+            PathCause::Cluster(cause) => Self::remote(error.action, path, cause),
+            PathCause::Local(cause) => Self::local(error.action, path, cause),
+            PathCause::SpecialFile => Self::usage(show_printable(error.to_string())),
         }
     }
 }
@@ -171,9 +197,10 @@ fn advice(error: &ClientError) -> &'static str {
         ClientError::Block { .. } | ClientError::UnknownService(_) => {
             "; `eggscli status` shows which disks are missing"
         }
-        // The library names the next command.
-        ClientError::TooFewBlocks { .. } | ClientError::Damaged { .. } => "",
-        ClientError::Protocol { .. } => "; use the same version of eggscli and the servers",
+        // The library names the remedy.
+        ClientError::TooFewBlocks { .. }
+        | ClientError::Damaged { .. }
+        | ClientError::Protocol { .. } => "",
         ClientError::TooManyLinks => "; the path contains a symlink loop",
         ClientError::Name(_) | ClientError::Closed(_) => "",
     }

@@ -8,18 +8,14 @@ mod args;
 mod context;
 mod failure;
 mod files;
-mod format;
 mod kernel;
 mod known_registry;
 mod operate;
 mod output;
-mod partial_file;
 mod progress;
 mod request_trace;
 #[cfg(test)]
 mod tests;
-mod tree_copy;
-mod upload_parts;
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -88,14 +84,10 @@ impl CommandLine {
 
 /// Runs one command line.
 pub async fn run(args: CommandLine) -> ExitCode {
-    let code = match Box::pin(run_verb(args)).await {
-        Ok(exit) => exit,
-        Err(VerbFailure::BrokenPipe) => ExitStatus::Fine, // the reader has seen enough
-        Err(VerbFailure::Said { exit, sentence }) => {
-            eprintln!("eggscli: {sentence}");
-            exit
-        }
-    };
+    let code = Box::pin(run_verb(args)).await.unwrap_or_else(|failure| {
+        failure.print();
+        failure.exit_status()
+    });
     ExitCode::from(code as u8)
 }
 
@@ -110,9 +102,7 @@ async fn run_verb(command: CommandLine) -> Result<ExitStatus, VerbFailure> {
         }
         CliVerb::Operate(verb) => run_traced(&session, Box::pin(verb.run(&session))).await,
         // Not traced: it runs as long as its mount.
-        CliVerb::Kernel(verb) => {
-            kernel::run(&session.options, session.options.format(), &verb).await
-        }
+        CliVerb::Kernel(verb) => kernel::run(&session.options, &verb).await,
     }
 }
 

@@ -6,7 +6,6 @@ use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
 use indicatif::ProgressBar;
 use rustix::fs::FileType;
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::progress;
@@ -36,6 +35,14 @@ impl OutputFormat {
         }
     }
 
+    /// Prints the report of a verb whose success needs no text.
+    pub(crate) fn print_if_json(self, report: &impl Serialize) -> VerbResult {
+        match self {
+            Self::Text => Ok(ExitStatus::Fine),
+            Self::Json => Self::Text.print(&to_json(report)),
+        }
+    }
+
     /// Prints a report, and returns `status`.
     pub(crate) fn print_with_status(
         self,
@@ -44,7 +51,7 @@ impl OutputFormat {
     ) -> VerbResult {
         let text = match self {
             Self::Text => report.to_string(),
-            Self::Json => serde_json::to_string_pretty(report).expect("reports have string keys"),
+            Self::Json => to_json(report),
         };
         let mut output = VerbOutput::new();
         if !text.is_empty() {
@@ -53,6 +60,10 @@ impl OutputFormat {
         output.finish()?;
         Ok(status)
     }
+}
+
+fn to_json(report: &impl Serialize) -> String {
+    serde_json::to_string_pretty(report).expect("reports have string keys")
 }
 
 /// Prints a listing while it is produced: a line for each item, or one JSON array.
@@ -77,8 +88,7 @@ impl ListingPrinter {
             return self.output.line(item.to_string());
         }
         self.output.bytes(if is_first { b"[\n" } else { b",\n" })?;
-        let json = serde_json::to_vec(item).expect("reports have string keys");
-        self.output.bytes(&json)
+        self.output.bytes(to_json(item).as_bytes())
     }
 
     pub(crate) fn finish(mut self) -> VerbResult {
@@ -128,18 +138,33 @@ impl VerbOutput {
         }
     }
 
-    pub(crate) fn lines(&mut self, lines: &[String]) -> Result<(), VerbFailure> {
-        lines.iter().try_for_each(|line| self.line(line))
+    /// Prints one line: either `text`, which may hold any bytes, or `record` as JSON.
+    pub(crate) fn print_record(
+        &mut self,
+        format: OutputFormat,
+        text: impl AsRef<[u8]>,
+        record: &impl Serialize,
+    ) -> Result<(), VerbFailure> {
+        match format {
+            OutputFormat::Text => self.line(text),
+            OutputFormat::Json => self.line(serde_json::to_vec(record).expect("keys are strings")),
+        }
+    }
+
+    /// Prints a line for people, which JSON omits.
+    pub(crate) fn print_note(
+        &mut self,
+        format: OutputFormat,
+        text: &str,
+    ) -> Result<(), VerbFailure> {
+        match format {
+            OutputFormat::Text => self.line(text),
+            OutputFormat::Json => Ok(()),
+        }
     }
 
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result<(), VerbFailure> {
         self.stdout.write_all(bytes).map_err(|error| failed(&error))
-    }
-
-    /// Prints one JSON document.
-    pub(crate) fn json(&mut self, value: &Value) -> Result<(), VerbFailure> {
-        let text = serde_json::to_string_pretty(value);
-        self.line(text.expect("a JSON value always has a text"))
     }
 
     /// Must be called at the end. Otherwise buffered output is lost silently.

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use eggs_admin::format::table::{ColumnAlign, lines};
 use eggs_proto::{ClusterMap, NodeInfo, TraceId, TraceStep};
 use eggs_trace::{StepRecorder, TraceContext};
 use serde_json::{Value, json};
 
-use crate::format::table::{ColumnAlign, lines};
 use crate::output::OutputFormat;
 
 /// Most steps of a command that are recorded.

@@ -1,9 +1,13 @@
 //! What the command line takes.
 
 use super::*;
-use crate::files::args::{PolicyValue, PolicyVerb, QuotaVerb, RetentionTime, XattrVerb};
-use crate::format::time::PointInTime;
 use std::path::PathBuf;
+
+/// Parses the arguments of one verb, which single spaces separate.
+pub(crate) fn parse_args<T: clap::Args>(line: &str) -> Result<T, clap::Error> {
+    let command = T::augment_args(clap::Command::new("verb").no_binary_name(true));
+    T::from_arg_matches(&command.try_get_matches_from(line.split(' '))?)
+}
 
 fn parse(line: &[&str]) -> Result<CommandLine, clap::Error> {
     CommandLine::try_parse_from(std::iter::once(&"eggscli").chain(line))
@@ -74,12 +78,9 @@ fn help_mentions_every_verb() {
 }
 
 #[test]
-fn older_spellings_work_and_copy_into_has_the_path_first() {
+fn older_spellings_parse() {
     let args = parse(&["copy_into", "/remote", "local"]).unwrap();
-    let CliVerb::Files(FileVerb::CopyInto { path, local }) = args.verb else {
-        panic!("{:?}", args.verb)
-    };
-    assert_eq!((path, local), ("/remote".into(), "local".into()));
+    assert!(matches!(args.verb, CliVerb::Files(FileVerb::CopyInto(_))));
     let args = parse(&["echo_into", "/f", "text"]).unwrap();
     assert!(matches!(args.verb, CliVerb::Files(FileVerb::Write { .. })));
     let args = parse(&["transient_files", "--json"]).unwrap();
@@ -108,84 +109,9 @@ fn every_verb_takes_json_and_nonsense_is_a_usage_error() {
 
 #[test]
 fn old_versions_are_named_by_times() {
-    let line = [
-        "undelete",
-        "-r",
-        "--as",
-        "b",
-        "--version",
-        "@5",
-        "--deleted-after",
-        "10m",
-        "-n",
-        "/a",
-    ];
-    let args = parse(&line).unwrap();
-    let CliVerb::Files(FileVerb::Undelete {
-        recursive,
-        name,
-        version,
-        deleted_after,
-        replace,
-        dry_run,
-        path,
-    }) = args.verb
-    else {
-        panic!("{:?}", args.verb)
-    };
-    assert_eq!((recursive, replace, dry_run), (true, false, true));
-    assert_eq!((name, path), (Some("b".into()), "/a".into()));
-    assert_eq!(version, Some(PointInTime::At(5)));
-    assert_eq!(deleted_after, Some(PointInTime::Ago(600_000)));
     assert!(parse(&["cat", "--version", "@5", "/f"]).is_ok());
     let bad = parse(&["get", "--version", "yesterday", "/f", "-"]);
     assert_eq!(bad.unwrap_err().exit_code(), 2);
-}
-
-#[test]
-fn extended_attributes_parse() {
-    let line = ["xattr", "set", "--create", "/f", "user.a", "-1"];
-    assert!(parse(&line).is_err(), "an option");
-    let args = parse(&["xattr", "set", "--create", "/f", "user.a", "1"]).unwrap();
-    let CliVerb::Files(FileVerb::Xattr(XattrVerb::Set { create, value, .. })) = args.verb else {
-        panic!("{:?}", args.verb)
-    };
-    assert_eq!((create, value), (true, "1".into()));
-    let both = ["xattr", "set", "--create", "--replace", "/f", "user.a", "1"];
-    assert_eq!(parse(&both).unwrap_err().exit_code(), 2);
-}
-
-#[test]
-fn quotas_parse() {
-    let set = ["quota", "set", "/d", "--cluster-secret-file", "s"];
-    assert!(parse(&set).is_err(), "a limit is missing");
-    let args = parse(&[&set[..], &["--bytes", "10T", "--files", "1M"]].concat()).unwrap();
-    let CliVerb::Files(FileVerb::Quota(QuotaVerb::Set { bytes, files, .. })) = args.verb else {
-        panic!("{:?}", args.verb)
-    };
-    assert_eq!((bytes, files), (Some(10 << 40), Some(1_000_000)));
-}
-
-#[test]
-fn policies_parse() {
-    let line = [
-        "policy",
-        "set",
-        "/d",
-        "snapshot",
-        "--keep",
-        "10s",
-        "--versions",
-        "3",
-    ];
-    let args = parse(&line).unwrap();
-    let CliVerb::Files(FileVerb::Policy(PolicyVerb::Set { policy, .. })) = args.verb else {
-        panic!("{:?}", args.verb)
-    };
-    let PolicyValue::Snapshot { keep, versions, .. } = policy else {
-        panic!("{policy:?}")
-    };
-    assert_eq!((keep, versions), (RetentionTime(Some(10_000)), Some(3)));
 }
 
 #[test]

@@ -126,6 +126,7 @@ mod read;
 mod read_from;
 mod reports;
 mod size;
+mod tree;
 mod write;
 
 /// True if tests can inject deliberate bugs into this build. Release programs refuse to build so.
@@ -142,13 +143,17 @@ pub use damage::{
 pub use error::{ClientError, ClosedReason};
 pub use heal::{ExtentHealing, HealAction, HealEvent, Healed};
 pub use namespace::{
-    ClassStatistics, CommitTurn, Intent, Page, RenameEntry, SnapshotPage, Statistics, TreeEntry,
-    TreeOptions, TreeWalk, Undeleted, was_shown,
+    ClassStatistics, CommitTurn, Page, RenameEntry, SnapshotPage, Statistics, was_shown,
 };
 pub use path::{FollowLast, NewEntry, PathVersions, Resolved, Versions, WayDirectory};
 pub use read::{FileReader, RebuiltBlock, Sought};
 pub use read_from::{NotAReplica, ReadFrom};
 pub use size::parse_size;
+pub use tree::{
+    CopyCounts, EntryPath, ExtraEntries, FileCopier, Intent, OptionalResult, PathCause,
+    PathContext, PathError, RemovalCounts, TreeEntry, TreeOptions, TreeWalk, UPLOAD_PART_BYTES,
+    Undeleted, UploadSource, UploadedFile, own_attributes, push_if_newest,
+};
 pub use write::{
     CommitTarget, FileInDirectory, FileWriter, Linked, Publication, ReplacedContent, SavedDraft,
 };

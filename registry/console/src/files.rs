@@ -1,12 +1,13 @@
-//! Listings of a directory: what is there, and what was deleted and can come back.
+//! Listings of a directory: its current entries, and deleted ones that can be restored.
 
 use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use eggs_client::{Client, ClientError, FollowLast};
-use eggs_proto::shard::{DirectoryCursor, Snapshot, SnapshotKey};
-use eggs_proto::{Attributes, InodeId, InodeKind, Name, NameHash};
+use eggs_admin::reports::listing::{EntryReport, InodeReport};
+use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _, push_if_newest};
+use eggs_proto::shard::{DirectoryCursor, ListEntry, Snapshot};
+use eggs_proto::{Attributes, InodeId, Name, NameHash, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::{Deserialize, Serialize};
 
@@ -39,39 +40,24 @@ pub(crate) struct DirectoryListing {
 /// A name, or a deleted one.
 #[derive(Serialize)]
 struct ListedEntry {
-    /// For people.
-    name: String,
+    #[serde(flatten)]
+    report: EntryReport,
     /// The name as a part of a path.
     segment: String,
-    kind: &'static str,
-    size: Option<u64>,
-    mtime_ms: Option<i64>,
-    mode: Option<u32>,
-    /// Times of a deleted version.
-    created_ms: Option<u64>,
-    removed_ms: Option<u64>,
+    /// `null` unless the entry was deleted.
+    removed_ms: Option<Time>,
 }
 
 impl ListedEntry {
-    fn new(name: &Name, inode: InodeId, attributes: Option<&Attributes>) -> Self {
+    fn new(name: &Name, attributes: Attributes, removed_ms: Option<Time>) -> Self {
         Self {
-            name: paths::show(name.as_bytes()),
+            report: EntryReport {
+                name: paths::show(name.as_bytes()),
+                inode: InodeReport::new(attributes),
+            },
             segment: paths::encode(name),
-            kind: kind_name(inode),
-            size: attributes.map(|known| known.size),
-            mtime_ms: attributes.map(|known| known.mtime.0 / 1_000_000),
-            mode: attributes.map(|known| known.mode),
-            created_ms: None,
-            removed_ms: None,
+            removed_ms,
         }
-    }
-}
-
-pub(crate) const fn kind_name(inode: InodeId) -> &'static str {
-    match inode.kind() {
-        InodeKind::File => "file",
-        InodeKind::Directory => "directory",
-        InodeKind::Symlink => "symlink",
     }
 }
 
@@ -81,23 +67,17 @@ pub(crate) async fn list(
     State(console): State<Arc<Console>>,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<DirectoryListing>, ApiError> {
-    let path = paths::decode(&query.path)?;
     let after = query.after.as_deref().map(parse_cursor).transpose()?;
     let (client, _permit) = console.client().await?;
-    let dir = client.resolve(&path, FollowLast::Yes).await?.inode;
+    let dir = paths::resolve_directory(client, &query.path).await?;
     let page = client.list_with_attributes(dir, after, ENTRIES_MAX).await?;
     let next = page.cursor().filter(|_| page.more).map(show_cursor);
-    let entries = page.entries.iter().map(|entry| {
-        let dentry = &entry.dentry;
-        ListedEntry::new(&entry.name, dentry.inode, dentry.attributes.as_ref())
-    });
-    Ok(Json(DirectoryListing {
-        entries: entries.collect(),
-        next,
-    }))
+    let describe = |one: ListEntry| Some(ListedEntry::new(&one.name, one.dentry.attributes?, None));
+    let entries = page.entries.into_iter().filter_map(describe).collect();
+    Ok(Json(DirectoryListing { entries, next }))
 }
 
-/// `GET deleted`: names that are free now and had something that can come back.
+/// `GET deleted`: deleted entries that can be restored.
 pub(crate) async fn list_deleted(
     _session: DashboardSession,
     State(console): State<Arc<Console>>,
@@ -105,51 +85,32 @@ pub(crate) async fn list_deleted(
 ) -> Result<Json<DirectoryListing>, ApiError> {
     let path = paths::decode(&query.path)?;
     let (client, _permit) = console.client().await?;
-    let dir = directory(client, &path).await?;
-    let (newest, more) = newest_versions(client, dir).await?;
-    let entries = newest.into_iter().map(|version| async move {
-        match client.lookup(dir, &version.key.name).await {
-            Ok(_) => Ok(None), // the name is taken: an older version of something that is there
-            Err(error) if error.is_not_found() => deleted(client, &version).await.map(Some),
-            Err(error) => Err(error),
-        }
-    });
-    let entries: Vec<Option<ListedEntry>> = stream::iter(entries)
-        .buffered(IN_FLIGHT)
-        .try_collect()
-        .await?;
-    Ok(Json(DirectoryListing {
-        entries: entries.into_iter().flatten().collect(),
-        next: more.then(String::new),
-    }))
-}
-
-async fn deleted(client: &Client, version: &Snapshot) -> Result<ListedEntry, ClientError> {
-    let attributes = match client.stat(version.inode).await {
-        Ok(attributes) => Some(attributes),
-        Err(error) if error.is_not_found() => None,
-        Err(error) => return Err(error),
-    };
-    let mut entry = ListedEntry::new(&version.key.name, version.inode, attributes.as_ref());
-    entry.created_ms = Some(version.key.created.0);
-    entry.removed_ms = Some(version.removed.0);
-    Ok(entry)
-}
-
-/// Returns a directory, also a deleted one.
-pub(crate) async fn directory(client: &Client, path: &[u8]) -> Result<InodeId, ApiError> {
-    let found = match client.resolve(path, FollowLast::Yes).await {
-        Ok(found) => found.inode,
+    let dir = match client.resolve(&path, FollowLast::Yes).await {
+        // The directory itself may be deleted.
         Err(error) if error.is_not_found() => {
             let versions = client.versions(path).await?;
             versions.newest_kept().ok_or(error)?.inode
         }
-        Err(error) => return Err(error.into()),
+        found => found?.inode,
     };
-    if found.is_directory() {
-        return Ok(found);
-    }
-    Err(ApiError::bad_request("this is not a directory"))
+    let (newest, more) = newest_versions(client, paths::require_directory(dir)?).await?;
+    let entries = stream::iter(newest).map(|old| async move {
+        if client
+            .lookup(dir, &old.key.name)
+            .await
+            .if_found()?
+            .is_some()
+        {
+            return Ok::<_, ClientError>(None); // replaced, not deleted
+        }
+        let found = client.stat(old.inode).await.if_found()?;
+        Ok(found.map(|attributes| ListedEntry::new(&old.key.name, attributes, Some(old.removed))))
+    });
+    let entries: Vec<_> = entries.buffered(IN_FLIGHT).try_collect().await?;
+    Ok(Json(DirectoryListing {
+        entries: entries.into_iter().flatten().collect(),
+        next: more.then(String::new),
+    }))
 }
 
 /// Returns the newest restorable version of each name, and whether there are more names.
@@ -157,32 +118,14 @@ async fn newest_versions(
     client: &Client,
     dir: InodeId,
 ) -> Result<(Vec<Snapshot>, bool), ClientError> {
-    let mut newest: Vec<Snapshot> = Vec::new();
-    let mut after: Option<SnapshotKey> = None;
-    let mut seen = 0;
-    loop {
-        let page = client.snapshots(dir, after, ENTRIES_MAX).await?;
-        seen += page.snapshots.len();
-        after = page.snapshots.last().map(|last| last.key.clone());
-        for version in page.snapshots {
-            if !version.owned || version.collecting {
-                continue;
-            }
-            match newest.last_mut() {
-                // Versions of one name are adjacent.
-                Some(other) if other.key.name == version.key.name => {
-                    if version.removed >= other.removed {
-                        *other = version;
-                    }
-                }
-                Some(_) | None => newest.push(version),
-            }
+    let (mut newest, mut all) = (Vec::new(), client.stream_old_versions(dir).enumerate());
+    while let Some((seen, version)) = all.next().await {
+        if seen == VERSIONS_MAX || newest.len() > ENTRIES_MAX as usize {
+            return Ok((newest, true));
         }
-        let ended = !page.more || after.is_none();
-        if ended || seen >= VERSIONS_MAX || newest.len() >= ENTRIES_MAX as usize {
-            return Ok((newest, !ended));
-        }
+        push_if_newest(&mut newest, version?);
     }
+    Ok((newest, false))
 }
 
 fn show_cursor(cursor: DirectoryCursor) -> String {
@@ -191,7 +134,7 @@ fn show_cursor(cursor: DirectoryCursor) -> String {
 }
 
 fn parse_cursor(text: &str) -> Result<DirectoryCursor, ApiError> {
-    let bad = || ApiError::bad_request("`after` is not the `next` of an answer");
+    let bad = || ApiError::bad_request("`after` must be the `next` of the previous page");
     let (hash, name) = text.split_once('.').ok_or_else(bad)?;
     let hash = u64::from_str_radix(hash, 16).map_err(|_| bad())?;
     let name: Vec<u8> = percent_encoding::percent_decode_str(name).collect();

@@ -6,84 +6,44 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{Query, State};
-use eggs_client::{Client, ClientError, FollowLast};
+use eggs_admin::reports::file::DiskLocation;
+use eggs_admin::reports::history::{HistoryReport, fetch_history};
+use eggs_admin::reports::listing::InodeReport;
+use eggs_admin::reports::quota::{QuotaReport, UsageReport};
+use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _};
 use eggs_proto::{
-    BlockServiceId, BlockState, ClusterMap, Extent, ExtentBody, InodeId, InodeKind, QuotaCharge,
-    QuotaUse, ServiceState, Time,
+    BlockServiceId, BlockState, ClusterMap, Extent, ExtentBody, InodeId, InodeKind, ServiceState,
 };
-use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use crate::Console;
 use crate::answer::ApiError;
-use crate::files::kind_name;
-use crate::paths;
+use crate::paths::{self, PathQuery};
 use crate::session::DashboardSession;
 
 /// Newest versions to show.
 const VERSIONS_MAX: usize = 100;
-/// Requests at the same time.
-const IN_FLIGHT: usize = 16;
-
-#[derive(Deserialize)]
-pub(crate) struct InspectQuery {
-    path: String,
-}
 
 #[derive(Serialize)]
 pub(crate) struct InspectedPath {
-    /// What has the name now; `null` if it was deleted.
+    /// `null` if the path was deleted.
     current: Option<CurrentInode>,
-    /// CurrentInode and old versions, the newest first.
-    versions: Vec<VersionJson>,
+    versions: HistoryReport,
 }
 
 #[derive(Serialize)]
 struct CurrentInode {
-    inode: String,
-    kind: &'static str,
-    size: u64,
-    physical_bytes: u64,
-    mtime_ms: i64,
-    mode: u32,
-    uid: u32,
-    gid: u32,
-    /// Of a symlink.
-    target: Option<String>,
-    /// Totals of everything below a directory.
-    below: Option<TreeBelow>,
-    /// Of a file.
+    #[serde(flatten)]
+    inode: InodeReport,
+    /// The totals of a directory.
+    below: Option<UsageReport>,
+    /// The quotas that limit a directory, the nearest first. They have no paths, because finding
+    /// those would list all ancestors.
+    quotas: Vec<QuotaReport>,
     placement: Option<BlockPlacement>,
 }
 
-#[derive(Serialize)]
-struct TreeBelow {
-    files: u64,
-    bytes: u64,
-    /// Bytes that only old versions hold.
-    old_bytes: u64,
-    /// Quotas that limit the directory, the nearest first.
-    quotas: Vec<QuotaJson>,
-}
-
-#[derive(Serialize)]
-struct QuotaJson {
-    bytes: u64,
-    bytes_max: Option<u64>,
-    files: u64,
-    files_max: Option<u64>,
-}
-
-#[derive(Serialize)]
-struct VersionJson {
-    created_ms: u64,
-    /// `null` for the current version.
-    removed_ms: Option<u64>,
-    size: Option<u64>,
-    restorable: bool,
-}
-
-/// Where the blocks of a file are.
+/// Where the blocks of a file are. Unlike the list of extents, it stays small for a large file.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct BlockPlacement {
     extents: usize,
@@ -99,10 +59,8 @@ pub(crate) struct BlockPlacement {
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct HoldingDisk {
-    service: String,
-    domain: String,
-    node: String,
-    state: &'static str,
+    #[serde(flatten)]
+    location: DiskLocation,
     /// Blocks of this file.
     blocks: usize,
 }
@@ -111,39 +69,27 @@ struct HoldingDisk {
 pub(crate) async fn inspect(
     _session: DashboardSession,
     State(console): State<Arc<Console>>,
-    Query(query): Query<InspectQuery>,
+    Query(query): Query<PathQuery>,
 ) -> Result<Json<InspectedPath>, ApiError> {
     let path = paths::decode(&query.path)?;
     let (client, _permit) = console.client().await?;
-    let current = match client.resolve(&path, FollowLast::No).await {
-        Ok(found) => Some(current(client, found.inode).await?),
-        Err(error) if error.is_not_found() => None,
-        Err(error) => return Err(error.into()),
+    let current = match client.resolve(&path, FollowLast::No).await.if_found()? {
+        Some(found) => Some(describe_inode(client, found.inode).await?),
+        None => None,
     };
-    let versions = if path == b"/" {
-        Vec::new()
-    } else {
-        versions(client, &path).await?
-    };
-    if current.is_none() && versions.is_empty() {
+    let place = client.versions(&path).await.if_found()?;
+    let versions = fetch_history(client, place.as_slice(), VERSIONS_MAX).await?;
+    if current.is_none() && versions.0.is_empty() {
         return Err(ClientError::from(eggs_proto::Refusal::NotFound).into());
     }
     Ok(Json(InspectedPath { current, versions }))
 }
 
-async fn current(client: &Client, inode: InodeId) -> Result<CurrentInode, ClientError> {
-    let attributes = client.stat(inode).await?;
+async fn describe_inode(client: &Client, inode: InodeId) -> Result<CurrentInode, ClientError> {
     let mut current = CurrentInode {
-        inode: inode.to_string(),
-        kind: kind_name(inode),
-        size: attributes.size,
-        physical_bytes: attributes.physical_bytes,
-        mtime_ms: attributes.mtime.0 / 1_000_000,
-        mode: attributes.mode,
-        uid: attributes.uid,
-        gid: attributes.gid,
-        target: None,
+        inode: InodeReport::fetch(client, client.stat(inode).await?).await?,
         below: None,
+        quotas: Vec::new(),
         placement: None,
     };
     match inode.kind() {
@@ -152,82 +98,14 @@ async fn current(client: &Client, inode: InodeId) -> Result<CurrentInode, Client
             current.placement = Some(placement(&extents, &client.map()));
         }
         InodeKind::Directory => {
-            let totals = client.tree(inode).await?;
-            let quotas = client.quotas(inode).await?;
-            current.below = Some(TreeBelow {
-                files: totals.current.files,
-                bytes: narrow(totals.current.bytes),
-                old_bytes: narrow(totals.old.bytes),
-                quotas: quotas.iter().map(quota_json).collect(),
-            });
+            current.below = Some(client.tree(inode).await?.into());
+            for quota in client.quotas(inode).await? {
+                current.quotas.push(QuotaReport::new(&quota, None));
+            }
         }
-        InodeKind::Symlink => {
-            let target = client.read_link(inode).await.ok(); // a socket or pipe has none
-            current.target = target.map(|target| paths::show(&target));
-        }
+        InodeKind::Symlink => {}
     }
     Ok(current)
-}
-
-fn quota_json(quota: &QuotaUse) -> QuotaJson {
-    let used = QuotaCharge::from(quota.used);
-    QuotaJson {
-        bytes: narrow(used.bytes),
-        bytes_max: quota.quota.limits.bytes_max,
-        files: used.files,
-        files_max: quota.quota.limits.files_max,
-    }
-}
-
-fn narrow(bytes: u128) -> u64 {
-    u64::try_from(bytes).unwrap_or(u64::MAX)
-}
-
-async fn versions(client: &Client, path: &[u8]) -> Result<Vec<VersionJson>, ClientError> {
-    let found = match client.versions(path).await {
-        Ok(found) => found,
-        Err(error) if error.is_not_found() => return Ok(Vec::new()),
-        Err(error) => return Err(error),
-    };
-    let current = found.current.iter().map(|dentry| ListedVersion {
-        inode: dentry.inode,
-        created: found.current_since().unwrap_or(dentry.created),
-        removed: None,
-        restorable: false,
-    });
-    let old = found.old.iter().rev().filter(|old| !old.kind.is_marker());
-    let old = old.map(|old| ListedVersion {
-        inode: old.inode,
-        created: old.key.created,
-        removed: Some(old.removed),
-        restorable: old.owned && !old.collecting,
-    });
-    let shown = current.chain(old).take(VERSIONS_MAX);
-    let shown: Vec<_> = shown.map(|version| version.describe(client)).collect();
-    stream::iter(shown).buffered(IN_FLIGHT).try_collect().await
-}
-
-struct ListedVersion {
-    inode: InodeId,
-    created: Time,
-    removed: Option<Time>,
-    restorable: bool,
-}
-
-impl ListedVersion {
-    async fn describe(self, client: &Client) -> Result<VersionJson, ClientError> {
-        let size = match client.stat(self.inode).await {
-            Ok(attributes) => Some(attributes.size),
-            Err(error) if error.is_not_found() => None,
-            Err(error) => return Err(error),
-        };
-        Ok(VersionJson {
-            created_ms: self.created.0,
-            removed_ms: self.removed.map(|time| time.0),
-            size,
-            restorable: self.restorable && size.is_some(),
-        })
-    }
 }
 
 /// Summarizes where the blocks of a file are.
@@ -260,10 +138,10 @@ fn placement(extents: &[Extent], map: &ClusterMap) -> BlockPlacement {
         let worst = placement.survives.unwrap_or(survives);
         placement.survives = Some(worst.min(survives));
     }
-    placement.disks = blocks_on
-        .into_iter()
-        .map(|(service, blocks)| holding_disk(map, service, blocks))
-        .collect();
+    for (service, blocks) in blocks_on {
+        let location = DiskLocation::new(service, map);
+        placement.disks.push(HoldingDisk { location, blocks });
+    }
     placement
 }
 
@@ -275,34 +153,11 @@ fn has_data(map: &ClusterMap, service: BlockServiceId) -> bool {
     })
 }
 
-fn holding_disk(map: &ClusterMap, service: BlockServiceId, blocks: usize) -> HoldingDisk {
-    let info = map.service(service);
-    let text = |part: Option<String>| part.unwrap_or_else(|| "unknown".to_owned());
-    HoldingDisk {
-        service: service.to_string(),
-        domain: text(info.map(|info| info.domain.to_string())),
-        node: text(info.map(|info| info.node.to_string())),
-        state: info.map_or("unknown", |info| state_name(info.state)),
-        blocks,
-    }
-}
-
-/// The stable name of a disk's state, as in `/api/v1/status`.
-pub(crate) const fn state_name(state: ServiceState) -> &'static str {
-    match state {
-        ServiceState::Active => "active",
-        ServiceState::NoRead => "no_read",
-        ServiceState::NoWrite => "no_write",
-        ServiceState::Stale => "stale",
-        ServiceState::Decommissioned => "decommissioned",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use eggs_proto::{
         BlockId, BlockServiceInfo, Checksum, ExtentBlock, ExtentLayout, FailureDomainId, NodeId,
-        ProcessRole, Scheme, StorageClass,
+        ProcessRole, Scheme, StorageClass, Time,
     };
 
     use super::*;
@@ -362,7 +217,7 @@ mod tests {
         let placed = placement(&[whole], &map(&states));
         assert_eq!(placed.survives, Some(-1), "it cannot be read now");
         assert_eq!(placed.disks.len(), 4);
-        assert_eq!(placed.disks[0].state, "stale");
+        assert_eq!(placed.disks[0].location.service_state, "stale");
         assert_eq!(placed.schemes, ["2+2"]);
     }
 

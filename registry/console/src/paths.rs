@@ -1,18 +1,36 @@
 //! Paths in JSON. Names are bytes, so paths are percent-encoded text, as in a URL.
 
-use eggs_proto::Name;
+use eggs_client::{Client, FollowLast};
+use eggs_proto::{InodeId, Name};
 use percent_encoding::percent_decode_str;
+use serde::Deserialize;
 
 use crate::answer::ApiError;
 
 /// Longest path, in bytes. It is that of Linux.
 const PATH_BYTES_MAX: usize = 4096;
 
+/// The query of a request about one path.
+#[derive(Deserialize)]
+pub(crate) struct PathQuery {
+    pub(crate) path: String,
+}
+
+/// Decodes and resolves the path of a directory.
+pub(crate) async fn resolve_directory(client: &Client, path: &str) -> Result<InodeId, ApiError> {
+    require_directory(client.resolve(decode(path)?, FollowLast::Yes).await?.inode)
+}
+
+pub(crate) fn require_directory(inode: InodeId) -> Result<InodeId, ApiError> {
+    let dir = inode.is_directory().then_some(inode);
+    dir.ok_or_else(|| ApiError::bad_request("the path is not a directory"))
+}
+
 /// Decodes a path that begins with `/`.
 pub(crate) fn decode(path: &str) -> Result<Vec<u8>, ApiError> {
     let bytes: Vec<u8> = percent_decode_str(path).collect();
     if !bytes.starts_with(b"/") || bytes.len() > PATH_BYTES_MAX || bytes.contains(&0) {
-        let message = "a path begins with `/` and has at most 4096 bytes";
+        let message = "the path must begin with `/` and have at most 4096 bytes";
         return Err(ApiError::bad_request(message));
     }
     Ok(bytes)

@@ -1,4 +1,4 @@
-//! Bringing deleted or replaced files back.
+//! Restores deleted or replaced files.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,8 +22,8 @@ const PATIENCE: Duration = Duration::from_secs(2);
 #[derive(Deserialize)]
 pub(crate) struct RestoreRequest {
     path: String,
-    /// Creation of the version; the newest one without it.
-    created_ms: Option<u64>,
+    /// The inode of the version, as `GET file` lists it. The default is the newest version.
+    inode: Option<String>,
 }
 
 /// `POST restore`: restores a version under its old name, a directory with its content.
@@ -38,7 +38,7 @@ pub(crate) async fn restore(
     let path = paths::decode(&request.path)?;
     let (client, _permit) = console.client().await?;
     let versions = client.versions(&path).await?;
-    let version = choose(&versions, request.created_ms)
+    let version = choose_version(&versions, request.inode.as_deref())
         .ok_or(ClientError::Refused(Refusal::NoSnapshot))?
         .clone();
     let entry = versions.entry;
@@ -62,14 +62,10 @@ pub(crate) async fn restore(
     Ok(Json(job.describe()))
 }
 
-fn choose(versions: &Versions, created_ms: Option<u64>) -> Option<&Snapshot> {
-    match created_ms {
-        None => versions.newest_kept(),
-        Some(created) => versions
-            .old
-            .iter()
-            .find(|old| old.key.created.0 == created && old.owned && !old.collecting),
-    }
+fn choose_version<'a>(versions: &'a Versions, inode: Option<&str>) -> Option<&'a Snapshot> {
+    let is_wanted = |old: &Snapshot| inode.is_none_or(|inode| old.inode.to_string() == inode);
+    let mut newest_first = versions.old.iter().rev();
+    newest_first.find(|old| old.owned && !old.collecting && is_wanted(old))
 }
 
 async fn restore_content(client: Client, dir: InodeId, job: Arc<BackgroundJob>) {
@@ -77,11 +73,11 @@ async fn restore_content(client: Client, dir: InodeId, job: Arc<BackgroundJob>) 
         deleted_after: None,
         intent: Intent::Do,
     };
-    let tell = |one: eggs_client::Undeleted| {
+    let report = |one: eggs_client::Undeleted| {
         let path = paths::show(&one.path);
         job.count(one.outcome.map_err(|error| format!("{path}: {error}")));
     };
-    if let Err(error) = client.undelete_tree(dir, options, tell).await {
+    if let Err(error) = client.undelete_tree(dir, options, report).await {
         job.count(Err(error.to_string()));
     }
     job.end();

@@ -39,8 +39,8 @@ function line(entry) {
   if (entry.kind !== "directory") name.addEventListener("click", () => inspect(full, refresh));
   const more = element("button", { type: "button", "aria-label": `Details of ${entry.name}` }, "Details");
   more.addEventListener("click", () => inspect(full, refresh));
-  const when = isDeleted ? `deleted ${ago(Date.now() - entry.removed_ms)}` : entry.mtime_ms === null ? "" : moment(entry.mtime_ms);
-  const size = entry.kind === "file" && entry.size !== null ? bytes(entry.size) : "";
+  const when = isDeleted ? `deleted ${ago(Date.now() - entry.removed_ms)}` : moment(Date.parse(entry.mtime));
+  const size = entry.kind === "file" ? bytes(entry.size) : "";
   return element("tr", isDeleted ? { class: "deleted" } : {},
     element("th", { scope: "row" }, name), element("td", { class: "number" }, size),
     element("td", {}, when), element("td", {}, more));

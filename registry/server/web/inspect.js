@@ -6,7 +6,6 @@ import { describe, policyEditor } from "./policies.js";
 import { SERVICE_STATES, bytes, moment, number } from "./words.js";
 
 const dialog = byId("inspector");
-const ORIGINS = { here: "set here", inherited: "inherited", default: "default" };
 
 const fact = (name, ...value) => element("div", {}, element("dt", {}, name), element("dd", {}, ...value));
 const fail = (error) => setText(byId("inspector-error"), error.message);
@@ -32,15 +31,15 @@ function survival(placement) {
 function facts(current) {
   const all = [
     fact("Kind", current.kind),
-    fact("Modified", moment(current.mtime_ms)),
-    fact("Mode and owner", `${(current.mode & 0o7777).toString(8).padStart(4, "0")}, ${current.uid}:${current.gid}`),
+    fact("Modified", moment(Date.parse(current.mtime))),
+    fact("Mode and owner", `${current.mode}, ${current.uid}:${current.gid}`),
     fact("Inode", element("code", {}, current.inode)),
   ];
-  if (current.target !== null) all.push(fact("Points to", current.target));
+  if (current.target !== undefined) all.push(fact("Points to", current.target));
   if (current.below) {
-    all.push(fact("Below it", `${number(current.below.files)} files, ${bytes(current.below.bytes)}`));
-    all.push(fact("In old versions", bytes(current.below.old_bytes)));
-    for (const quota of current.below.quotas) {
+    all.push(fact("Below it", `${number(current.below.current.files)} files, ${bytes(current.below.current.bytes)}`));
+    all.push(fact("In old versions", bytes(current.below.old_versions.bytes)));
+    for (const quota of current.quotas) {
       const limits = [];
       if (quota.bytes_max !== null) limits.push(`${bytes(quota.bytes)} of ${bytes(quota.bytes_max)}`);
       if (quota.files_max !== null) limits.push(`${number(quota.files)} of ${number(quota.files_max)} files`);
@@ -64,8 +63,8 @@ function table(caption, heads, rows) {
 
 function disks(placement) {
   const row = (disk) => [
-    element("code", {}, disk.service), disk.domain, disk.node,
-    badge(...(SERVICE_STATES[disk.state] ?? ["bad", disk.state])), number(disk.blocks),
+    element("code", {}, disk.service), disk.failure_domain, disk.node,
+    badge(...(SERVICE_STATES[disk.service_state] ?? ["bad", disk.service_state])), number(disk.blocks),
   ];
   return table("Disks that hold it", ["Disk", "Failure domain", "Process", "State", "Blocks"], placement.disks.map(row));
 }
@@ -73,25 +72,27 @@ function disks(placement) {
 function versions(path, all, done) {
   const row = (version) => {
     const restore = action("Restore", async () => {
-      const job = await ask("restore", "POST", { path, created_ms: version.created_ms });
+      const job = await ask("restore", "POST", { path, inode: version.inode });
       if (job.failed > 0) throw new Error(`${job.failed} failed: ${job.first_error}`);
       dialog.close();
       done();
     });
-    const state = version.removed_ms === null ? "current" : version.restorable ? restore : "gone";
-    const removed = version.removed_ms === null ? "–" : version.removed_ms === version.created_ms ? "never shown" : moment(version.removed_ms);
+    const isRestorable = version.owned && !version.collecting && version.size !== null;
+    const state = version.removed_ms === null ? "current" : isRestorable ? restore : "gone";
+    const removed = version.removed_ms === null ? "–" : version.shown ? moment(version.removed_ms) : "never shown";
     return [moment(version.created_ms), removed, version.size === null ? "–" : bytes(version.size), state];
   };
   return table("Versions", ["Created", "Replaced or deleted", "Size", ""], all.map(row));
 }
 
-function policies(path, all) {
+function policies(path, byKind) {
+  const all = Object.values(byKind);
   const box = element("div");
   const change = async (what) => box.replaceWith(policies(path, await ask("policies", "POST", { path, change: what })));
   const rows = all.map(({ policy, origin }) => {
     const [kind] = Object.keys(policy);
-    const clear = origin === "here" ? action("Inherit again", () => change({ clear: kind })) : "";
-    return [...describe(policy), ORIGINS[origin], clear];
+    const clear = origin === "set here" ? action("Inherit again", () => change({ clear: kind })) : "";
+    return [...describe(policy), origin, clear];
   });
   const editor = policyEditor(all.map(({ policy }) => policy));
   const set = action("Set", async () => change({ set: editor.policy() }));
@@ -134,7 +135,8 @@ export async function inspect(path, done) {
   content.replaceChildren("…");
   if (!dialog.open) dialog.showModal();
   try {
-    const { current, versions: all } = await ask(`file?${new URLSearchParams({ path })}`);
+    const { current, versions: history } = await ask(`file?${new URLSearchParams({ path })}`);
+    const all = history.filter((version) => version.kind !== "marker").reverse();
     const parts = current ? [facts(current)] : [element("p", {}, "Deleted.")];
     if (current?.placement?.disks.length > 0) parts.push(disks(current.placement));
     if (all.length > 0) parts.push(versions(path, all, done));

@@ -140,7 +140,7 @@ fn a_lock_binds_operators(cluster: &TestCluster) -> Result<()> {
     cluster.operate("rm /long/note")?;
     cluster.operate("policy set /long snapshot --keep 1s --versions 0")?;
     eventually(BOUND, || {
-        ensure_refused(cluster.operate("history /long/note"), "it has none")
+        ensure_refused(cluster.operate("history /long/note"), "has no old versions")
     })?;
     refuses("retention purge /long/vault/below/kept --apply")?;
     cluster.operate("undelete /long/vault/below/kept")?;

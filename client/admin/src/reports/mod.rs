@@ -1,4 +1,10 @@
 //! Reports on the state of the cluster and its files.
 
 pub mod damage;
+pub mod file;
+pub mod history;
+pub mod listing;
+pub mod policy;
+pub mod quota;
+pub mod rows;
 pub mod status;

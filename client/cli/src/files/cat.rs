@@ -1,126 +1,96 @@
-//! `cat`: prints files.
+//! The verb `eggscli cat`.
 
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt as _;
-use std::sync::Arc;
-use std::time::SystemTime;
 
-use eggs_client::{FileReader, FollowLast, Resolved};
-use serde_json::json;
+use eggs_admin::format::time::{PointInTime, parse_when};
+use eggs_client::{Client, PathContext as _};
+use eggs_proto::InodeId;
+use eggs_proto::hex::to_hex;
+use serde::Serialize;
 
+use super::paths::resolve_version;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::format::time::{PointInTime, show_log_ms};
-use crate::output::{OutputFormat, VerbOutput};
+use crate::output::{OutputFormat, VerbOutput, VerbResult};
 
-/// Bytes read at once.
-pub(crate) const READ_BYTES: usize = 4 << 20;
+/// Bytes per read.
+const READ_BYTES: usize = 4 << 20;
 /// Largest file in JSON output, in bytes.
 const JSON_BYTES_MAX: u64 = 64 << 20;
 
-pub(crate) async fn run(
-    context: &VerbContext,
-    paths: &[OsString],
+/// Print the content of files.
+#[derive(Debug, clap::Args)]
+pub(crate) struct CatArgs {
+    /// Read the version that existed at TIME: 2026-11-22T15:04:05.123Z, @1795359845123
+    /// (milliseconds since 1970), or 10m (ten minutes ago). `history` lists the versions.
+    #[arg(long, value_name = "TIME", value_parser = parse_when)]
     version: Option<PointInTime>,
-) -> Result<ExitStatus, VerbFailure> {
-    let mut output = VerbOutput::new();
-    let mut contents = Vec::new();
-    for path in paths {
-        let reader = open(context, path, version).await?;
+    /// The files.
+    #[arg(required = true)]
+    paths: Vec<OsString>,
+}
+
+#[derive(Serialize)]
+struct FileContent {
+    path: String,
+    size: usize,
+    encoding: &'static str,
+    content: String,
+}
+
+pub(super) async fn run(context: &VerbContext, args: CatArgs) -> VerbResult {
+    let (client, mut contents) = (&context.client, Vec::new());
+    for path in &args.paths {
+        let file = resolve_version(context, path, args.version).await?.inode;
+        // Only text can be streamed.
         match context.format {
-            OutputFormat::Text => copy(&reader, path, &mut output).await?,
-            OutputFormat::Json => contents.push(document(&reader, path).await?),
+            OutputFormat::Text => print_content(client, file, path).await?,
+            OutputFormat::Json => contents.push(read_content(client, file, path).await?),
         }
     }
-    if context.format == OutputFormat::Json {
-        output.json(&contents.into())?;
-    }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
-}
-
-/// Opens a file by its path.
-async fn open(
-    context: &VerbContext,
-    path: &OsStr,
-    version: Option<PointInTime>,
-) -> Result<Arc<FileReader>, VerbFailure> {
-    let found = find(context, path, version).await?;
-    let opened = context.client.open(found.inode).await;
-    opened.map_err(|error| VerbFailure::remote("read", show(path), &error))
-}
-
-/// Resolves a path, also at an earlier time.
-pub(crate) async fn find(
-    context: &VerbContext,
-    path: &OsStr,
-    version: Option<PointInTime>,
-) -> Result<Resolved, VerbFailure> {
-    let Some(when) = version else {
-        return context.resolve(path, FollowLast::Yes, "read").await;
-    };
-    let time = when.time(SystemTime::now());
-    let failed = |error| VerbFailure::remote("read", show(path), &error);
-    let client = &context.client;
-    let versions = client
-        .versions_at(path.as_bytes(), time)
-        .await
-        .map_err(failed)?;
-    let draft = versions.set_aside_at(time).map(|draft| draft.inode);
-    let Some(inode) = draft.or(versions.at(time)) else {
-        let sentence = format!(
-            "cannot read {}: nothing had that name at {}; see `eggscli history`",
-            show(path),
-            show_log_ms(time)
-        );
-        return Err(VerbFailure::new(ExitStatus::Failed, sentence));
-    };
-    let attributes = client.stat(inode).await.map_err(failed)?;
-    Ok(Resolved {
-        inode,
-        attributes,
-        parent: versions.entry.dir,
-        name: Some(versions.entry.name),
-    })
+    context.format.print_if_json(&contents)
 }
 
 /// Copies a file to standard output.
-pub(crate) async fn copy(
-    reader: &FileReader,
+pub(super) async fn print_content(
+    client: &Client,
+    file: InodeId,
     path: &OsStr,
-    output: &mut VerbOutput,
 ) -> Result<(), VerbFailure> {
-    let mut at = 0;
+    let reader = client.open(file).await.with_path("read", path)?;
+    let (mut output, mut at) = (VerbOutput::new(), 0);
     while at < reader.size() {
-        let read = reader.read_at(at, READ_BYTES).await;
-        let bytes = read.map_err(|error| VerbFailure::remote("read", show(path), &error))?;
+        let bytes = reader.read_at(at, READ_BYTES).await;
+        let bytes = bytes.with_path("read", path)?;
         at += bytes.len() as u64;
         output.bytes(&bytes)?;
     }
-    Ok(())
+    output.finish()
 }
 
-async fn document(reader: &FileReader, path: &OsStr) -> Result<serde_json::Value, VerbFailure> {
+async fn read_content(
+    client: &Client,
+    file: InodeId,
+    path: &OsStr,
+) -> Result<FileContent, VerbFailure> {
+    let path = show(path);
+    let reader = client.open(file).await.with_path("read", &path)?;
     if reader.size() > JSON_BYTES_MAX {
-        let sentence = format!(
-            "cannot print {} as JSON: it is too large; leave out --json",
-            show(path)
-        );
+        let sentence = format!("cannot print {path} as JSON: it exceeds 64 MiB; omit --json");
         return Err(VerbFailure::new(ExitStatus::Failed, sentence));
     }
-    let read = reader.read_at(0, reader.size() as usize).await;
-    let bytes = read.map_err(|error| VerbFailure::remote("read", show(path), &error))?;
-    let (encoding, content) = match std::str::from_utf8(&bytes) {
-        Ok(text) => ("utf-8", text.to_owned()),
-        Err(_) => (
-            "hex",
-            bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
-        ),
-    };
-    Ok(json!({
-        "path": show(path),
-        "size": bytes.len(),
-        "encoding": encoding,
-        "content": content,
-    }))
+    let bytes = reader.read_at(0, reader.size() as usize).await;
+    let bytes = bytes.with_path("read", &path)?;
+    let (encoding, content) = encode_bytes(&bytes);
+    Ok(FileContent {
+        path,
+        size: bytes.len(),
+        encoding,
+        content,
+    })
+}
+
+/// Encodes bytes for JSON. Returns the name of the encoding, and the text.
+pub(super) fn encode_bytes(bytes: &[u8]) -> (&'static str, String) {
+    str::from_utf8(bytes).map_or_else(|_| ("hex", to_hex(bytes)), |text| ("utf-8", text.into()))
 }

@@ -1,98 +1,85 @@
-//! `find`: prints paths below a directory.
+//! The verb `eggscli find`.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use std::time::SystemTime;
 
-use eggs_client::TreeEntry;
+use eggs_admin::format::size::parse_size;
+use eggs_admin::format::time::{PointInTime, parse_when};
+use eggs_client::{OptionalResult as _, PathContext as _, TreeEntry};
 use eggs_proto::{Attributes, InodeKind};
 use glob::Pattern;
-use serde_json::json;
+use serde::Serialize;
 
-use crate::context::{VerbContext, show};
-use crate::failure::{ExitStatus, VerbFailure};
-use crate::format::time::PointInTime;
-use crate::output::{OutputFormat, VerbOutput};
+use crate::context::VerbContext;
+use crate::failure::ExitStatus;
+use crate::output::{VerbOutput, VerbResult};
 
-/// Conditions. A path must meet all of them.
-#[derive(Debug)]
-pub(crate) struct FindFilter {
-    pub(crate) name: Option<Pattern>,
-    pub(crate) kind: Option<InodeKind>,
-    /// Smallest size in bytes.
-    pub(crate) size_min: Option<u64>,
-    /// Earliest time of the last change.
-    pub(crate) since: Option<PointInTime>,
+/// Print the paths below a directory that match all given conditions.
+#[derive(Debug, clap::Args)]
+pub(crate) struct FindArgs {
+    /// Match names against a glob pattern: `*` matches any text, `?` any character.
+    #[arg(long, value_name = "PATTERN", value_parser = Pattern::new)]
+    name: Option<Pattern>,
+    /// Match files (`f`), directories (`d`) or symlinks (`l`).
+    #[arg(long = "type", value_name = "KIND", value_parser = parse_kind)]
+    kind: Option<InodeKind>,
+    /// Match entries of at least SIZE, such as 100M.
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
+    size_min: Option<u64>,
+    /// Match entries modified at or after TIME. `cat --help` shows the formats.
+    #[arg(long, value_name = "TIME", value_parser = parse_when)]
+    since: Option<PointInTime>,
+    /// The directory to search.
+    #[arg(default_value = "/")]
+    path: OsString,
 }
 
-impl FindFilter {
-    fn fits_without_attributes(&self, entry: &TreeEntry) -> bool {
-        let name = &entry.entry.name;
-        let kind = entry.entry.dentry.inode.kind();
-        self.kind.is_none_or(|wanted| wanted == kind)
-            && self
-                .name
-                .as_ref()
-                .is_none_or(|pattern| pattern.matches(&name.to_string()))
+fn parse_kind(text: &str) -> Result<InodeKind, &'static str> {
+    match text {
+        "f" => Ok(InodeKind::File),
+        "d" => Ok(InodeKind::Directory),
+        "l" => Ok(InodeKind::Symlink),
+        _ => Err("give f, d or l"),
     }
+}
 
-    const fn needs_attributes(&self) -> bool {
-        self.size_min.is_some() || self.since.is_some()
-    }
+#[derive(Serialize)]
+struct FoundPath {
+    path: String,
+    inode: String,
+}
 
-    fn fits(&self, attributes: &Attributes, since_ms: Option<u64>) -> bool {
+pub(super) async fn run(context: &VerbContext, args: FindArgs) -> VerbResult {
+    let top = context.directory(&args.path, "list").await?;
+    let since_ms = args.since.map(|when| when.time(SystemTime::now()).0);
+    let is_wanted = |attributes: Attributes| {
         let mtime_ms = u64::try_from(attributes.mtime.0 / 1_000_000).unwrap_or(0);
-        self.size_min.is_none_or(|least| attributes.size >= least)
-            && since_ms.is_none_or(|since| mtime_ms >= since)
-    }
-}
-
-pub(crate) async fn run(
-    context: &VerbContext,
-    path: &OsStr,
-    wanted: &FindFilter,
-) -> Result<ExitStatus, VerbFailure> {
-    let top = context.directory(path, "list").await?;
-    let since_ms = wanted.since.map(|when| when.time(SystemTime::now()).0);
-    let beginning = path
-        .as_bytes()
-        .strip_suffix(b"/")
-        .unwrap_or(path.as_bytes());
-    let failed = |error| VerbFailure::remote("list", show(path), &error);
+        Some(attributes.size) >= args.size_min && Some(mtime_ms) >= since_ms
+    };
     let (mut output, bar) = VerbOutput::searching();
     let mut walk = context.client.walk_tree(top.inode);
-    while let Some(entry) = walk.next().await.map_err(failed)? {
+    while let Some(TreeEntry { path, entry }) = walk.next().await.with_path("list", &args.path)? {
         bar.inc(1);
-        if !wanted.fits_without_attributes(&entry) {
+        let inode = entry.dentry.inode;
+        let has_name = |pattern: &Pattern| pattern.matches(&entry.name.to_string());
+        if args.kind.is_some_and(|kind| kind != inode.kind()) || !args.name.iter().all(has_name) {
             continue;
         }
-        let dentry = entry.entry.dentry;
-        if wanted.needs_attributes() {
-            let attributes = match dentry.attributes {
-                Some(attributes) => attributes,
-                None => match context.client.stat(dentry.inode).await {
-                    Ok(attributes) => attributes,
-                    Err(error) if error.is_not_found() => continue, // removed meanwhile
-                    Err(error) => return Err(failed(error)),
-                },
-            };
-            if !wanted.fits(&attributes, since_ms) {
+        let path = Path::new(&args.path).join(OsStr::from_bytes(&path));
+        if args.size_min.is_some() || since_ms.is_some() {
+            let found = context.client.dentry_attributes(entry.dentry).await;
+            let found = found.if_found().with_path("read", &path)?;
+            if !found.is_some_and(is_wanted) {
                 continue;
             }
         }
-        let found = [beginning, b"/", &entry.path].concat();
-        match context.format {
-            OutputFormat::Text => output.line(&found)?,
-            // One JSON document per line, because the number of results is unknown.
-            OutputFormat::Json => output.line(
-                json!({
-                    "path": String::from_utf8_lossy(&found),
-                    "inode": dentry.inode.to_string(),
-                })
-                .to_string(),
-            )?,
-        }
+        let found = FoundPath {
+            path: path.display().to_string(),
+            inode: inode.to_string(),
+        };
+        output.print_record(context.format, path.as_os_str().as_bytes(), &found)?;
     }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
+    output.finish().map(|()| ExitStatus::Fine)
 }

@@ -1,55 +1,41 @@
-//! `ln`: adds names to files, and makes symlinks.
+//! The verb `eggscli ln`.
 
-use std::ffi::OsStr;
+use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;
 
-use eggs_client::ClientError;
-use eggs_proto::NewAttributes;
-use eggs_proto::cdc::EntryName;
+use eggs_client::{Client, ClientError, PathContext as _, own_attributes};
 
-use crate::context::{VerbContext, attributes, show};
-use crate::failure::{ExitStatus, VerbFailure};
+use super::paths::resolve_name;
+use crate::context::VerbContext;
+use crate::failure::ExitStatus;
+use crate::output::VerbResult;
 
-pub(crate) async fn run(
-    context: &VerbContext,
-    target: &OsStr,
-    path: &OsStr,
+/// Create a hard link, or a symlink with -s.
+#[derive(Debug, clap::Args)]
+pub(crate) struct LinkArgs {
+    /// Create a symlink.
+    #[arg(short, long)]
     symbolic: bool,
-) -> Result<ExitStatus, VerbFailure> {
-    if symbolic {
-        let made = symlink(context, target, path).await;
-        made.map_err(|error| VerbFailure::remote("make symlink", show(path), &error))?;
-    } else {
-        let linked = add_name(context, target, path).await;
-        linked.map_err(|error| VerbFailure::remote("link", show(path), &error))?;
-    }
+    /// The existing file, or with -s the path that the symlink points to.
+    target: OsString,
+    /// The path of the new link.
+    path: OsString,
+}
+
+pub(super) async fn run(context: &VerbContext, args: LinkArgs) -> VerbResult {
+    let created = create_link(&context.client, &args).await;
+    created.with_path("create the link", args.path)?;
     Ok(ExitStatus::Fine)
 }
 
-async fn symlink(context: &VerbContext, target: &OsStr, path: &OsStr) -> Result<(), ClientError> {
-    let place = context.client.parent_of(path.as_bytes()).await?;
-    let new = NewAttributes {
-        mode: 0o777,
-        ..attributes(0)
-    };
-    let made = context
-        .client
-        .symlink(place.dir, &place.name, target.as_bytes(), new);
-    made.await.map(|_| ())
-}
-
-async fn add_name(context: &VerbContext, file: &OsStr, path: &OsStr) -> Result<(), ClientError> {
-    let client = &context.client;
-    let source = client.parent_of(file.as_bytes()).await?;
-    let place = client.parent_of(path.as_bytes()).await?;
-    let found = client.lookup(source.dir, &source.name).await?;
-    let source = EntryName {
-        dir: source.dir,
-        name: source.name,
-    };
-    let target = EntryName {
-        dir: place.dir,
-        name: place.name,
-    };
-    client.add_name(source, target, found.inode).await
+async fn create_link(client: &Client, args: &LinkArgs) -> Result<(), ClientError> {
+    let new = resolve_name(client, &args.path).await?;
+    if args.symbolic {
+        let (text, attributes) = (args.target.as_bytes(), own_attributes(0o777));
+        client.symlink(new.dir, &new.name, text, attributes).await?;
+        return Ok(());
+    }
+    let source = resolve_name(client, &args.target).await?;
+    let file = client.lookup(source.dir, &source.name).await?.inode;
+    client.add_name(source, new, file).await
 }

@@ -1,75 +1,56 @@
-//! `mkdir`: makes directories.
+//! The verb `eggscli mkdir`.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
-use eggs_client::{ClientError, FollowLast};
+use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _, PathContext as _};
 use eggs_proto::Refusal;
 
-use crate::context::{VerbContext, attributes, show};
-use crate::failure::{ExitStatus, VerbFailure};
+use crate::context::{VerbContext, masked_attributes};
+use crate::failure::ExitStatus;
+use crate::output::VerbResult;
 
-/// Whether to make missing parents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MissingParents {
-    Make,
-    MustExist,
+/// Create directories.
+#[derive(Debug, clap::Args)]
+pub(crate) struct MkdirArgs {
+    /// Create missing parent directories, and succeed if a directory already exists.
+    #[arg(short, long)]
+    parents: bool,
+    /// The directories.
+    #[arg(required = true)]
+    paths: Vec<OsString>,
 }
 
-impl From<bool> for MissingParents {
-    fn from(flag: bool) -> Self {
-        if flag { Self::Make } else { Self::MustExist }
-    }
-}
-
-pub(crate) async fn run(
-    context: &VerbContext,
-    paths: &[OsString],
-    parents: MissingParents,
-) -> Result<ExitStatus, VerbFailure> {
-    for path in paths {
-        match parents {
-            MissingParents::MustExist => make(context, path)
-                .await
-                .map_err(|error| VerbFailure::remote("make directory", show(path), &error))?,
-            MissingParents::Make => make_all(context, path).await?,
+pub(super) async fn run(context: &VerbContext, args: MkdirArgs) -> VerbResult {
+    for path in &args.paths {
+        if !args.parents {
+            let created = create_directory(&context.client, path.as_bytes()).await;
+            created.with_path("make directory", path)?;
+            continue;
+        }
+        let ancestors: Vec<&Path> = Path::new(path).ancestors().collect();
+        for dir in ancestors.iter().rev().filter(|dir| dir.parent().is_some()) {
+            let provided = provide_directory(&context.client, dir.as_os_str().as_bytes()).await;
+            provided.with_path("make directory", dir)?;
         }
     }
     Ok(ExitStatus::Fine)
 }
 
-async fn make(context: &VerbContext, path: &OsStr) -> Result<(), ClientError> {
-    let place = context.client.parent_of(path.as_bytes()).await?;
-    let made = context
-        .client
-        .make_directory(place.dir, &place.name, attributes(0o777));
-    made.await.map(|_| ())
+async fn create_directory(client: &Client, path: &[u8]) -> Result<(), ClientError> {
+    let (place, new) = (client.parent_of(path).await?, masked_attributes(0o777));
+    client.make_directory(place.dir, &place.name, new).await?;
+    Ok(())
 }
 
-/// Makes missing directories, from the top.
-async fn make_all(context: &VerbContext, path: &OsStr) -> Result<(), VerbFailure> {
-    let ancestors: Vec<&Path> = Path::new(path).ancestors().collect();
-    for ancestor in ancestors.into_iter().rev() {
-        let part = ancestor.as_os_str();
-        if part.is_empty() || part == "/" {
-            continue;
-        }
-        let failed = |error| VerbFailure::remote("make directory", show(part), &error);
-        match context
-            .client
-            .resolve(part.as_bytes(), FollowLast::Yes)
-            .await
-        {
-            Ok(found) if found.inode.is_directory() => continue,
-            Ok(_) => return Err(failed(Refusal::NotDirectory.into())),
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(failed(error)),
-        }
-        match make(context, part).await {
-            Ok(()) | Err(ClientError::Refused(Refusal::Exists)) => {} // somebody else was faster
-            Err(error) => return Err(failed(error)),
-        }
+async fn provide_directory(client: &Client, path: &[u8]) -> Result<(), ClientError> {
+    match client.resolve(path, FollowLast::Yes).await.if_found()? {
+        Some(found) if found.inode.is_directory() => Ok(()),
+        Some(_) => Err(Refusal::NotDirectory.into()),
+        None => match create_directory(client, path).await {
+            Err(ClientError::Refused(Refusal::Exists)) => Ok(()), // another client was faster
+            created => created,
+        },
     }
-    Ok(())
 }

@@ -1,214 +1,277 @@
-//! `policy get|set|clear`: shows and changes policies.
+//! The verb `eggscli policy list|get|set|clear`.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
+use std::ffi::OsString;
 
-use eggs_client::{Client, FollowLast};
-use eggs_proto::{Feature, InodeId, Policy, PolicyKind};
-use serde_json::{Value, json};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use eggs_admin::ErrorContext as _;
+use eggs_admin::format::size::parse_size;
+use eggs_admin::format::time::parse_span;
+use eggs_admin::reports::policy::{PolicyReport, list_policies};
+use eggs_client::PathContext as _;
+use eggs_proto::{
+    AgePolicy, ClassPolicy, DurabilityPolicy, EditPolicy, ExtentPolicy, ExtentRow, InlinePolicy,
+    Policy, PolicyKind, SHARD_COUNT, Scheme, SnapshotPolicy, StripePolicy,
+};
 
-use super::args::PolicyVerb;
-use crate::context::{VerbContext, show};
+use crate::context::VerbContext;
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::format::policy;
-use crate::format::table::{ColumnAlign, lines};
-use crate::output::{OutputFormat, VerbOutput};
+use crate::output::VerbResult;
+use crate::progress::count_bar;
 
-pub(crate) async fn run(
-    context: &VerbContext,
-    verb: PolicyVerb,
-) -> Result<ExitStatus, VerbFailure> {
+/// Show or change how a directory stores its files, and how long it keeps old versions.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum PolicyVerb {
+    /// List the policies that are set on any directory. This reads all directories.
+    List,
+    /// Show the effective policies of a directory, and where each is set.
+    Get {
+        /// The directory.
+        path: OsString,
+    },
+    /// Set a policy for a directory and everything below it.
+    Set {
+        /// The directory.
+        path: OsString,
+        #[command(subcommand)]
+        policy: PolicyValue,
+    },
+    /// Remove a policy from a directory, which then inherits it from its parent. Shortening the
+    /// retention needs the cluster secret.
+    Clear {
+        /// The directory.
+        path: OsString,
+        /// The policy to remove. `policy set --help` describes each.
+        #[arg(value_parser = one_of(KINDS))]
+        kind: PolicyKind,
+    },
+}
+
+const KINDS: &[(&str, PolicyKind)] = &[
+    ("snapshot", PolicyKind::Snapshot),
+    ("extent", PolicyKind::Extent),
+    ("class", PolicyKind::Class),
+    ("stripe", PolicyKind::Stripe),
+    ("inline", PolicyKind::Inline),
+    ("hdd", PolicyKind::Age),
+    ("edit", PolicyKind::Edit),
+    ("durability", PolicyKind::Durability),
+];
+const EDIT_STATES: &[(&str, EditPolicy)] = &[
+    ("off", EditPolicy::Off),
+    ("append", EditPolicy::Append),
+    ("on", EditPolicy::On),
+];
+const DURABILITIES: &[(&str, DurabilityPolicy)] = &[
+    ("close", DurabilityPolicy::Close),
+    ("fsync", DurabilityPolicy::Fsync),
+];
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum PolicyValue {
+    /// How long old versions are kept. Shortening the retention needs the cluster secret.
+    Snapshot {
+        /// How long to keep a version after its removal or replacement, such as 10s, 5m, 12h, 30d
+        /// or `forever`.
+        #[arg(long, value_parser = parse_period, default_value = "forever")]
+        keep: PolicyPeriod,
+        /// Maximum number of old versions of each name.
+        #[arg(long)]
+        versions: Option<u32>,
+    },
+    /// The erasure scheme for each extent size.
+    Extent {
+        /// Rows of MAXIMUM_SIZE=DATA+PARITY, such as 64K=1+4,1M=4+4,20M=10+4.
+        #[arg(value_parser = parse_rows)]
+        rows: ExtentPolicy,
+    },
+    /// Which extents are stored on flash, and which on hard disks.
+    Class {
+        /// The largest extent to store on flash, such as 1M.
+        #[arg(value_parser = parse_size)]
+        flash_max: u64,
+    },
+    /// When files move from flash to hard disks.
+    Hdd {
+        /// The age of a file at which it moves, such as 12h, 30d or `never`.
+        #[arg(long, value_name = "AGE", value_parser = parse_age)]
+        after: PolicyPeriod,
+    },
+    /// How programs may change existing files through a mount.
+    Edit {
+        /// `off`: only replace whole files. `append` (the default): also append to them. `on`: also
+        /// overwrite stored bytes.
+        #[arg(value_parser = one_of(EDIT_STATES))]
+        state: EditPolicy,
+    },
+    /// When FUSE mounts make new files and changes of names durable.
+    Durability {
+        /// `close` (the default): before close, unlink or rename returns. `fsync`: shortly
+        /// afterwards, and before fsync returns. That is faster, but a crash of the client's host
+        /// can lose the last changes.
+        #[arg(value_parser = one_of(DURABILITIES))]
+        at: DurabilityPolicy,
+    },
+    /// The number of data bytes in one stripe.
+    Stripe {
+        /// A size such as 1M.
+        #[arg(value_parser = parse_small_size)]
+        size: u32,
+    },
+    /// The largest file that is stored in the metadata instead of in blocks.
+    Inline {
+        /// A size such as 4K.
+        #[arg(value_parser = parse_small_size)]
+        size: u32,
+    },
+}
+
+/// Milliseconds; `None` is unlimited. The alias keeps clap from making the argument optional.
+type PolicyPeriod = Option<u64>;
+
+impl PolicyVerb {
+    pub(super) const fn changes_retention(&self) -> bool {
+        match self {
+            Self::Set { policy, .. } => matches!(policy, PolicyValue::Snapshot { .. }),
+            Self::Clear { kind, .. } => matches!(kind, PolicyKind::Snapshot),
+            Self::List | Self::Get { .. } => false,
+        }
+    }
+}
+
+pub(super) async fn run(context: &VerbContext, verb: PolicyVerb) -> VerbResult {
+    let client = &context.client;
     match verb {
-        PolicyVerb::List => super::policy_list::run(context).await?,
-        PolicyVerb::Get { path } => get(context, &path).await?,
+        PolicyVerb::List => {
+            let bar = count_bar("shards", SHARD_COUNT as u64);
+            let report = list_policies(client, move || bar.inc(1)).await;
+            context.format.print(&report.context("list the policies")?)
+        }
+        PolicyVerb::Get { path } => {
+            let action = "show the policies of";
+            let dir = context.directory(&path, action).await?;
+            let report = PolicyReport::fetch(client, dir.inode).await;
+            let mut report = report.with_path(action, &path)?;
+            report.name_origins(client, path.as_ref()).await;
+            context.format.print(&report)
+        }
         PolicyVerb::Set { path, policy } => {
-            let policy = policy::policy_of(policy)
-                .map_err(|why| VerbFailure::usage(format!("cannot set this policy: {why}")))?;
-            check_kind(context, policy.kind())?;
+            let policy = Policy::from(policy);
+            let invalid = |why| VerbFailure::usage(format!("cannot set this policy: {why}"));
+            policy.validate().map_err(invalid)?;
             let dir = context.directory(&path, "set a policy of").await?;
-            let set = context.client.set_policy(dir.inode, policy).await;
-            set.map_err(|error| VerbFailure::remote("set a policy of", show(&path), &error))?;
+            let set = client.set_policy(dir.inode, policy).await;
+            set.with_path("set a policy of", path)?;
+            Ok(ExitStatus::Fine)
         }
-        PolicyVerb::Clear { path, kind, .. } => {
-            check_kind(context, kind.into())?;
+        PolicyVerb::Clear { path, kind } => {
             let dir = context.directory(&path, "clear a policy of").await?;
-            let cleared = context.client.clear_policy(dir.inode, kind.into()).await;
-            cleared
-                .map_err(|error| VerbFailure::remote("clear a policy of", show(&path), &error))?;
-        }
-    }
-    Ok(ExitStatus::Fine)
-}
-
-/// Says more than the refusal of the shard.
-fn check_kind(context: &VerbContext, kind: PolicyKind) -> Result<(), VerbFailure> {
-    let needed = kind.feature();
-    needed.map_or(Ok(()), |needed| check_level(&context.client, &needed))
-}
-
-/// Refuses a feature that the level of the cluster does not permit, and says what to do.
-pub(crate) fn check_level(client: &Client, needed: &Feature) -> Result<(), VerbFailure> {
-    if client.map().level.permits(needed) {
-        return Ok(());
-    }
-    Err(VerbFailure::usage(format!(
-        "{} needs feature level {}: finish the upgrade first, see `eggscli upgrade status`",
-        needed.name, needed.since
-    )))
-}
-
-/// A policy with its origin.
-pub(crate) struct EffectivePolicy {
-    pub(crate) policy: Policy,
-    pub(crate) origin: PolicyOrigin,
-}
-
-/// The directory that sets a policy.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum PolicyOrigin {
-    Here,
-    /// A directory above, with its path if the given path contains it.
-    Above(InodeId, Option<String>),
-    /// No directory sets it.
-    Default,
-}
-
-/// The policies that apply to a directory.
-pub(crate) async fn effective(
-    context: &VerbContext,
-    dir: InodeId,
-) -> Result<Vec<EffectivePolicy>, eggs_client::ClientError> {
-    let set = context.client.policies(dir).await?;
-    let origins = context.client.policy_origins(dir).await?;
-    let origin = |kind| match origins.get(&kind) {
-        None => PolicyOrigin::Default,
-        Some(at) if *at == dir => PolicyOrigin::Here,
-        Some(at) => PolicyOrigin::Above(*at, None),
-    };
-    let all = set.all().into_iter();
-    Ok(all
-        .map(|policy| EffectivePolicy {
-            origin: origin(policy.kind()),
-            policy,
-        })
-        .collect())
-}
-
-/// Finds the paths of origins within the given path.
-async fn name_origins(context: &VerbContext, path: &OsStr, all: &mut [EffectivePolicy]) {
-    let bytes = path.as_bytes();
-    let slashes = bytes.iter().enumerate().filter(|(_, byte)| **byte == b'/');
-    for (end, _) in slashes {
-        let above = OsStr::from_bytes(bytes.get(..end).unwrap_or_default());
-        let above = if end == 0 { OsStr::new("/") } else { above };
-        // Without an answer, the origin stays a number.
-        let Ok(found) = context
-            .client
-            .resolve(above.as_bytes(), FollowLast::Yes)
-            .await
-        else {
-            continue;
-        };
-        for one in all.iter_mut() {
-            if let PolicyOrigin::Above(at, path) = &mut one.origin
-                && *at == found.inode
-            {
-                *path = Some(show(above));
-            }
+            let cleared = client.clear_policy(dir.inode, kind).await;
+            cleared.with_path("clear a policy of", path)?;
+            Ok(ExitStatus::Fine)
         }
     }
 }
 
-async fn get(context: &VerbContext, path: &OsStr) -> Result<(), VerbFailure> {
-    let dir = context.directory(path, "show the policies of").await?;
-    let found = effective(context, dir.inode).await;
-    let mut all =
-        found.map_err(|error| VerbFailure::remote("show the policies of", show(path), &error))?;
-    name_origins(context, path, &mut all).await;
-    let mut output = VerbOutput::new();
-    match context.format {
-        OutputFormat::Json => output.json(&as_json(&all))?,
-        OutputFormat::Text => output.lines(&as_lines(&all))?,
+impl From<PolicyValue> for Policy {
+    fn from(value: PolicyValue) -> Self {
+        match value {
+            PolicyValue::Snapshot { keep, versions } => Self::Snapshot(SnapshotPolicy {
+                keep_ms: keep,
+                keep_versions: versions,
+                versioned: false,
+            }),
+            PolicyValue::Extent { rows } => Self::Extent(rows),
+            PolicyValue::Class { flash_max } => Self::Class(ClassPolicy {
+                flash_bytes_max: flash_max,
+            }),
+            PolicyValue::Hdd { after } => Self::Age(AgePolicy {
+                hdd_after_ms: after,
+            }),
+            PolicyValue::Edit { state } => Self::Edit(state),
+            PolicyValue::Durability { at } => Self::Durability(at),
+            PolicyValue::Stripe { size } => Self::Stripe(StripePolicy { stripe_bytes: size }),
+            PolicyValue::Inline { size } => Self::Inline(InlinePolicy {
+                inline_bytes_max: size,
+            }),
+        }
     }
-    output.finish()
 }
 
-pub(crate) fn as_lines(all: &[EffectivePolicy]) -> Vec<String> {
-    let row = |one: &EffectivePolicy| {
-        let (name, value) = policy::show(&one.policy);
-        let origin = match &one.origin {
-            PolicyOrigin::Here => "set here".to_owned(),
-            PolicyOrigin::Above(_, Some(path)) => format!("set on {path}"),
-            PolicyOrigin::Above(dir, None) => format!("set on {dir}"),
-            PolicyOrigin::Default => "default".to_owned(),
-        };
-        vec![name.to_owned(), value, origin]
-    };
-    let rows: Vec<Vec<String>> = all.iter().map(row).collect();
-    lines(
-        &[ColumnAlign::Left, ColumnAlign::Left, ColumnAlign::Left],
-        &rows,
-    )
+/// Parses one of the names in a table. The protocol's enums cannot derive clap's traits.
+fn one_of<T: Copy + Send + Sync>(table: &'static [(&str, T)]) -> impl TypedValueParser<Value = T> {
+    PossibleValuesParser::new(table.iter().map(|(name, _)| *name)).map(move |text| {
+        let row = table.iter().find(|(name, _)| *name == text);
+        row.expect("clap has checked the name").1
+    })
 }
 
-pub(crate) fn as_json(all: &[EffectivePolicy]) -> Value {
-    let one = |one: &EffectivePolicy| {
-        let (name, value) = policy::show(&one.policy);
-        let detail = match &one.policy {
-            Policy::Snapshot(policy) => json!(policy),
-            Policy::Extent(policy) => json!(policy.rows),
-            Policy::Class(policy) => json!(policy),
-            Policy::Stripe(policy) => json!(policy),
-            Policy::Age(policy) => json!(policy),
-            Policy::Edit(_) | Policy::Durability(_) => json!(value),
-            Policy::Inline(policy) => json!(policy),
-        };
-        let (origin, dir, path) = match &one.origin {
-            PolicyOrigin::Here => ("set here", None, None),
-            PolicyOrigin::Above(dir, path) => ("inherited", Some(dir.to_string()), path.as_deref()),
-            PolicyOrigin::Default => ("default", None, None),
-        };
-        let shown = json!({
-            "text": value,
-            "origin": origin,
-            "directory": dir,
-            "path": path,
-            "value": detail,
-        });
-        (name.to_owned(), shown)
-    };
-    Value::Object(all.iter().map(one).collect())
+fn parse_rows(text: &str) -> Result<ExtentPolicy, String> {
+    let rows = text.split(',').map(parse_row).collect::<Result<_, _>>()?;
+    let policy = ExtentPolicy { rows };
+    let checked = Policy::Extent(policy.clone()).validate();
+    checked.map(|()| policy).map_err(|error| error.to_string())
+}
+
+fn parse_row(text: &str) -> Result<ExtentRow, String> {
+    let bad = || format!("'{text}' is not a row such as 1M=4+4");
+    let (size, scheme) = text.split_once('=').ok_or_else(bad)?;
+    let (data, parity) = scheme.split_once('+').ok_or_else(bad)?;
+    Ok(ExtentRow {
+        extent_bytes_max: parse_size(size)?,
+        scheme: Scheme {
+            data: data.parse().map_err(|_| bad())?,
+            parity: parity.parse().map_err(|_| bad())?,
+        },
+    })
+}
+
+fn parse_period(text: &str) -> Result<PolicyPeriod, String> {
+    (text != "forever").then(|| parse_span(text)).transpose()
+}
+
+fn parse_age(text: &str) -> Result<PolicyPeriod, String> {
+    parse_period(if text == "never" { "forever" } else { text })
+}
+
+fn parse_small_size(text: &str) -> Result<u32, String> {
+    u32::try_from(parse_size(text)?).map_err(|_| "the size is too large".into())
 }
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::{InlinePolicy, InodeKind, ShardId};
+    use eggs_admin::reports::policy::show_policy;
 
     use super::*;
 
     #[test]
-    fn where_a_policy_comes_from_is_said() {
-        let dir = InodeId::new(InodeKind::Directory, ShardId(1), 2);
-        let policy = Policy::Inline(InlinePolicy {
-            inline_bytes_max: 100,
-        });
-        let shown = |origin: PolicyOrigin| {
-            let policy = policy.clone();
-            let all = [EffectivePolicy { policy, origin }];
-            let json = as_json(&all)["inline"].clone();
-            (as_lines(&all)[0].clone(), json["origin"].clone())
-        };
-        let (line, origin) = shown(PolicyOrigin::Above(dir, Some("/a".into())));
-        assert!(
-            line.ends_with("set on /a") && origin == "inherited",
-            "{line}"
+    fn extent_rows_parse_as_they_are_printed() {
+        let text = "64K=1+4,1M=4+4,20M=10+4";
+        let policy = Policy::Extent(parse_rows(text).unwrap());
+        assert_eq!(show_policy(&policy), ("extent", text.to_owned()));
+        for bad in ["", "1M", "1M=4", "1M=0+4", "1M=4+4,64K=1+4", "1M=17+4"] {
+            assert!(parse_rows(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn clear_accepts_each_name_that_get_prints() {
+        for policy in eggs_proto::PolicySet::default().all() {
+            assert!(KINDS.contains(&(show_policy(&policy).0, policy.kind())));
+        }
+    }
+
+    #[test]
+    fn set_parses_period_and_number_of_versions() {
+        #[derive(clap::Args)]
+        struct SetArgs {
+            #[command(subcommand)]
+            policy: PolicyValue,
+        }
+        let line = format!("{} --keep 10s --versions 3", KINDS[0].0);
+        let SetArgs { policy } = crate::tests::parse_args(&line).unwrap();
+        assert_eq!(
+            show_policy(&policy.into()).1,
+            "keep 10s, at most 3 versions"
         );
-        assert!(
-            shown(PolicyOrigin::Above(dir, None))
-                .0
-                .ends_with("0x08000000000201")
-        );
-        assert!(shown(PolicyOrigin::Here).0.ends_with("set here"));
-        assert_eq!(shown(PolicyOrigin::Default).1, "default");
     }
 }

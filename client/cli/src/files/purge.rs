@@ -1,71 +1,81 @@
-//! `retention purge`: marks old versions of a file, which the collector then erases.
+//! `retention purge`: marks old versions of a file, which the garbage collector then erases.
 
+use std::ffi::OsString;
+use std::fmt;
 use std::os::unix::ffi::OsStrExt as _;
 use std::time::SystemTime;
 
-use eggs_client::{Client, ClientError};
+use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
+use eggs_client::{Client, ClientError, PathCause, PathContext as _};
 use eggs_proto::shard::{BeginCollect, Snapshot};
-use eggs_proto::{InodeId, Refusal};
-use serde_json::json;
+use eggs_proto::{InodeId, Refusal, Time};
+use serde::Serialize;
 
-use super::args::PurgeArguments;
-use crate::context::{VerbContext, show};
-use crate::failure::{ExitStatus, VerbFailure};
-use crate::format::time::show_log_ms;
-use crate::output::{OutputFormat, VerbOutput};
+use crate::context::VerbContext;
+use crate::output::{ListingPrinter, VerbOutput, VerbResult};
 
-pub(super) async fn run(
-    context: &VerbContext,
-    arguments: &PurgeArguments,
-) -> Result<ExitStatus, VerbFailure> {
-    let failed = |error| VerbFailure::remote("purge", show(&arguments.path), &error);
-    let chosen = choose_versions(&context.client, arguments).await;
-    let (mut done, mut outcome) = (Vec::new(), Ok(ExitStatus::Fine));
+/// Permanently erase old versions of a file, unless a retention lock protects them.
+#[derive(Debug, clap::Args)]
+pub(crate) struct PurgeArgs {
+    /// The current or former path of the file.
+    path: OsString,
+    /// Erase only the version that existed at TIME. `cat --help` shows the formats.
+    #[arg(long, value_name = "TIME", value_parser = parse_when)]
+    version: Option<PointInTime>,
+    /// Erase the versions. Without this option, the command only lists them.
+    #[arg(long)]
+    apply: bool,
+}
+
+#[derive(Serialize)]
+struct PurgedVersion {
+    inode: String,
+    removed_ms: Time,
+    purged: bool,
+}
+
+impl fmt::Display for PurgedVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = if self.purged {
+            "purged"
+        } else {
+            "--apply purges"
+        };
+        let removed = show_log_ms(self.removed_ms);
+        write!(f, "{verb} the version that ended at {removed}")
+    }
+}
+
+pub(super) async fn run(context: &VerbContext, args: PurgeArgs) -> VerbResult {
+    let chosen = choose_versions(&context.client, &args).await;
+    let mut listing = ListingPrinter::new(context.format, VerbOutput::new());
     // The oldest versions come first, so a lock stops only those that it protects.
-    for (dir, version) in chosen.map_err(failed)? {
-        let Snapshot {
-            key,
-            inode,
-            removed,
-            ..
-        } = version;
+    for (dir, version) in chosen.with_path("purge", &args.path)? {
+        let (key, inode) = (version.key, version.inode);
         let mark = BeginCollect { dir, key, inode };
-        if arguments.apply
+        if args.apply
             && let Err(error) = context.client.shard_change(dir.shard(), mark).await
         {
-            outcome = Err(failed(error));
-            break;
+            listing.finish()?;
+            return Err(PathCause::from(error).at_path("purge", args.path).into());
         }
-        done.push((inode, removed));
+        listing.print(&PurgedVersion {
+            inode: inode.to_string(),
+            removed_ms: version.removed,
+            purged: args.apply,
+        })?;
     }
-    let (mut output, purged) = (VerbOutput::new(), arguments.apply);
-    match context.format {
-        OutputFormat::Json => {
-            let all = done.iter().map(|(inode, removed)| {
-                json!({"inode": inode.to_string(), "removed_ms": removed.0, "purged": purged})
-            });
-            output.json(&all.collect())?;
-        }
-        OutputFormat::Text => {
-            let verb = if purged { "purged" } else { "--apply purges" };
-            for (_, removed) in done {
-                let removed = show_log_ms(removed);
-                output.line(format!("{verb} the version that ended at {removed}"))?;
-            }
-        }
-    }
-    output.finish()?;
-    outcome
+    listing.finish()
 }
 
 /// The versions with their directories, the oldest first. There is at least one.
 async fn choose_versions(
     client: &Client,
-    arguments: &PurgeArguments,
+    args: &PurgeArgs,
 ) -> Result<Vec<(InodeId, Snapshot)>, ClientError> {
-    let time = arguments.version.map(|when| when.time(SystemTime::now()));
+    let time = args.version.map(|when| when.time(SystemTime::now()));
     let mut chosen = Vec::new();
-    for place in client.path_history(arguments.path.as_bytes()).await? {
+    for place in client.path_history(args.path.as_bytes()).await? {
         let versions = &place.versions;
         let wanted = match time {
             Some(time) => Vec::from_iter(versions.set_aside_at(time).or(versions.old_at(time))),

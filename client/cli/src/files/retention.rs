@@ -1,105 +1,110 @@
-//! `retention lock|unlock|list`: shows and changes retention locks.
+//! The verb `eggscli retention lock|unlock|list`.
 
-use std::ffi::OsStr;
+use std::ffi::OsString;
 
+use eggs_admin::format::table::TextTable;
+use eggs_admin::format::time::{parse_span, show_log_ms, show_span};
+use eggs_admin::reports::rows::{ReportRow, TableReport};
 use eggs_admin::{fetch_settings, find_directory_paths};
-use eggs_proto::retention::RetentionLock;
+use eggs_client::{Client, PathContext as _};
 use eggs_proto::settings::SettingChange;
 use eggs_proto::{InodeId, Time};
-use serde_json::{Value, json};
+use serde::Serialize;
 
-use super::args::RetentionVerb;
+use super::purge;
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::format::time::{show_log_ms, show_span};
-use crate::output::{OutputFormat, VerbOutput};
+use crate::output::VerbResult;
 
+/// Lock the retention of old versions, or purge old versions. Needs the cluster secret.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum RetentionVerb {
+    /// Keep all old versions below a directory for a period that no operator can shorten. Files
+    /// there can no longer be changed in place.
+    Lock {
+        /// The directory.
+        path: OsString,
+        /// How long to keep a version after its removal or replacement, such as 12h or 30d. The
+        /// maximum is 100 years.
+        #[arg(long, value_name = "PERIOD", value_parser = parse_span)]
+        keep: u64,
+        /// Confirm that the lock cannot be removed before one whole period has passed.
+        #[arg(long, required = true)]
+        yes: bool,
+    },
+    /// Start the notice period of a lock. Repeat the command one retention period later to remove
+    /// the lock.
+    Unlock {
+        /// The directory, as `retention list` shows it.
+        path: OsString,
+    },
+    /// List all retention locks.
+    List,
+    Purge(purge::PurgeArgs),
+}
+
+#[derive(Serialize)]
 struct LockedTree {
+    #[serde(skip)]
     dir: InodeId,
     path: String,
-    lock: RetentionLock,
+    inode: String,
+    keep_ms: u64,
+    /// The earliest date at which the lock can be removed, once its notice period has begun.
+    removable_ms: Option<Time>,
 }
 
-pub(crate) async fn run(
-    context: &VerbContext,
-    verb: RetentionVerb,
-) -> Result<ExitStatus, VerbFailure> {
-    let change = match verb {
-        RetentionVerb::Purge(arguments) => return super::purge::run(context, &arguments).await,
-        RetentionVerb::List => None,
+pub(super) async fn run(context: &VerbContext, verb: RetentionVerb) -> VerbResult {
+    let client = &context.client;
+    match verb {
+        RetentionVerb::Purge(args) => return purge::run(context, args).await,
+        RetentionVerb::List => {}
         RetentionVerb::Lock { path, keep, .. } => {
             let dir = context.directory(&path, "lock").await?.inode;
-            Some((path, SettingChange::LockRetention { dir, keep_ms: keep }))
+            let lock = SettingChange::LockRetention { dir, keep_ms: keep };
+            client.change_setting(lock).await.with_path("lock", path)?;
         }
-        RetentionVerb::Unlock { path, .. } => {
-            let dir = find_locked(context, &path).await?;
-            Some((path, SettingChange::UnlockRetention(dir)))
+        RetentionVerb::Unlock { path } => {
+            let (all, path) = (list_locks(client).await?, show(&path));
+            let is_named =
+                |tree: &&LockedTree| tree.path.trim_matches('/') == path.trim_matches('/');
+            let Some(tree) = all.iter().find(is_named) else {
+                let sentence = format!("{path} has no lock; see `eggscli retention list`");
+                return Err(VerbFailure::new(ExitStatus::Failed, sentence));
+            };
+            let unlocked = client.change_setting(SettingChange::UnlockRetention(tree.dir));
+            unlocked.await.with_path("unlock", path)?;
         }
-    };
-    if let Some((path, change)) = change {
-        let changed = context.client.change_setting(change).await;
-        changed.map_err(|error| VerbFailure::remote("change the lock of", show(&path), &error))?;
     }
-    let all = locked_trees(context).await?;
-    let mut output = VerbOutput::new();
-    match context.format {
-        OutputFormat::Json => output.json(&all.iter().map(LockedTree::as_json).collect())?,
-        OutputFormat::Text if all.is_empty() => output.line("no retention lock")?,
-        OutputFormat::Text => all
-            .iter()
-            .try_for_each(|tree| output.line(tree.as_line()))?,
-    }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
+    let report = TableReport(list_locks(client).await?);
+    context.format.print(&report)
 }
 
-async fn find_locked(context: &VerbContext, path: &OsStr) -> Result<InodeId, VerbFailure> {
-    let (all, path) = (locked_trees(context).await?, show(path));
-    let found = all
-        .iter()
-        .find(|tree| tree.path.trim_matches('/') == path.trim_matches('/'));
-    found.map(|tree| tree.dir).ok_or_else(|| {
-        let sentence = format!("{path} is not in `eggscli retention list`");
-        VerbFailure::new(ExitStatus::Failed, sentence)
-    })
+async fn list_locks(client: &Client) -> Result<Vec<LockedTree>, VerbFailure> {
+    let locks = fetch_settings(client).await?.retention_locks.0;
+    let paths = find_directory_paths(client, locks.keys().copied()).await?;
+    let trees = locks.into_iter().map(|(dir, lock)| LockedTree {
+        dir,
+        path: match paths.get(&dir) {
+            Some(path) => path.display().to_string(),
+            None => format!("inode:{}", dir.get()),
+        },
+        inode: dir.to_string(),
+        keep_ms: lock.keep_ms,
+        removable_ms: lock.notice.map(|notice| notice.date.plus_ms(lock.keep_ms)),
+    });
+    Ok(trees.collect())
 }
 
-async fn locked_trees(context: &VerbContext) -> Result<Vec<LockedTree>, VerbFailure> {
-    let locks = fetch_settings(&context.client).await?.retention_locks.0;
-    let paths = find_directory_paths(&context.client, locks.keys().copied()).await?;
-    let show = |dir: InodeId| {
-        paths
-            .get(&dir)
-            .map_or(format!("inode:{}", dir.get()), |path| {
-                path.display().to_string()
-            })
-    };
-    let all = locks.into_iter().map(|entry| (entry, show(entry.0)));
-    Ok(all
-        .map(|((dir, lock), path)| LockedTree { dir, path, lock })
-        .collect())
-}
+impl ReportRow for LockedTree {
+    const TITLES: &str = "";
+    const IF_EMPTY: &str = "no retention lock";
 
-impl LockedTree {
-    /// The earliest date at which the lock can be removed, if its end was announced.
-    fn removable(&self) -> Option<Time> {
-        Some(self.lock.notice?.date.plus_ms(self.lock.keep_ms))
-    }
-
-    fn as_json(&self) -> Value {
-        json!({
-            "path": self.path,
-            "inode": self.dir.to_string(),
-            "keep_ms": self.lock.keep_ms,
-            "removable_ms": self.removable().map(|date| date.0),
-        })
-    }
-
-    fn as_line(&self) -> String {
-        let line = format!("{}  keep {}", self.path, show_span(self.lock.keep_ms));
-        match self.removable().map(show_log_ms) {
-            Some(date) => format!("{line}  a second `unlock` removes the lock after {date}"),
-            None => line,
+    fn add_to(&self, table: &mut TextTable) {
+        let mut line = format!("{}  keep {}", self.path, show_span(self.keep_ms));
+        if let Some(date) = self.removable_ms.map(show_log_ms) {
+            line += &format!("  a second `unlock` removes the lock after {date}");
         }
+        table.add_row(&[&line]);
     }
 }

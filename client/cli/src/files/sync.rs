@@ -1,29 +1,56 @@
-//! `sync`: `put -r` or `get -r`, by the side that names the cluster.
+//! `sync`: runs `put -r` or `get -r`, depending on which argument names the cluster.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 
-use super::{get_tree, put_tree};
+use super::{get, put};
 use crate::context::VerbContext;
-use crate::failure::{ExitStatus, VerbFailure};
-use crate::tree_copy::ExtraEntries;
+use crate::failure::VerbFailure;
+use crate::output::VerbResult;
 
-pub(crate) async fn run(
-    context: &VerbContext,
-    (source, target): (&OsStr, &OsStr),
-    extra: ExtraEntries,
-) -> Result<ExitStatus, VerbFailure> {
-    match (in_cluster(source), in_cluster(target)) {
-        (None, Some(path)) => put_tree::run(context, source.as_ref(), path, extra).await,
-        (Some(path), None) => get_tree::run(context, path, target.as_ref(), extra).await,
+/// Update a copy of a directory, like `put -r` or `get -r`. Files with the same size and
+/// modification time are skipped.
+#[derive(Debug, clap::Args)]
+pub(crate) struct SyncArgs {
+    /// Remove entries of the target that the source lacks.
+    #[arg(long)]
+    delete: bool,
+    /// A local directory, or `eggsfs:PATH`.
+    source: OsString,
+    /// `eggsfs:PATH`, or a local directory.
+    target: OsString,
+}
+
+pub(super) async fn run(context: &VerbContext, args: SyncArgs) -> VerbResult {
+    match (cluster_path(&args.source), cluster_path(&args.target)) {
+        (None, Some(path)) => {
+            let args = put::PutArgs {
+                recursive: true,
+                delete: args.delete,
+                part_size: None,
+                local: args.source.into(),
+                path,
+            };
+            put::run(context, args).await
+        }
+        (Some(path), None) => {
+            let args = get::GetArgs {
+                recursive: true,
+                delete: args.delete,
+                version: None,
+                path,
+                local: args.target.into(),
+            };
+            get::run(context, args).await
+        }
         (None, None) | (Some(_), Some(_)) => Err(VerbFailure::usage(
             "give one local directory and one eggsfs:PATH; `cp -r` copies within the cluster",
         )),
     }
 }
 
-/// An empty path is none, so that an unset variable does not name the root.
-fn in_cluster(argument: &OsStr) -> Option<&OsStr> {
+/// An empty path is rejected, so that an unset shell variable does not name the root.
+fn cluster_path(argument: &OsStr) -> Option<OsString> {
     let path = argument.as_bytes().strip_prefix(b"eggsfs:")?;
-    (!path.is_empty()).then(|| OsStr::from_bytes(path))
+    (!path.is_empty()).then(|| OsStr::from_bytes(path).into())
 }

@@ -1,21 +1,42 @@
-//! `tree`: prints a directory as a tree.
+//! The verb `eggscli tree`.
 
-use std::ffi::OsStr;
+use std::ffi::OsString;
+use std::pin::pin;
 
-use eggs_proto::{InodeId, InodeKind, LIST_ENTRIES_MAX, shard::ListEntry};
-use futures::future::BoxFuture;
+use eggs_admin::format::size::show_size;
+use eggs_admin::reports::rows::show_printable;
+use eggs_client::{ClientError, PathContext as _};
+use eggs_proto::{InodeId, InodeKind};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use indicatif::ProgressBar;
-use serde_json::json;
+use serde::Serialize;
 
-use crate::context::{VerbContext, show, show_name};
+use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::format::size::show_size;
-use crate::output::{OutputFormat, VerbOutput};
+use crate::output::{VerbOutput, VerbResult};
 
-/// Larger directories are sorted in parts.
+/// Larger directories are sorted in chunks of this many entries, which bounds the memory.
 const SORTED_MAX: usize = 100_000;
 
-/// The output, with its totals.
+/// Print a directory as a tree, with the sizes of files.
+#[derive(Debug, clap::Args)]
+pub(crate) struct TreeArgs {
+    /// Descend at most LEVELS directories.
+    #[arg(long, value_name = "LEVELS", default_value_t = 3,
+          value_parser = clap::value_parser!(u32).range(1..=1000))]
+    depth: u32,
+    /// The directory.
+    #[arg(default_value = "/")]
+    path: OsString,
+}
+
+#[derive(Serialize)]
+struct TreeLine {
+    path: String,
+    level: u32,
+    bytes: Option<u64>,
+}
+
 struct TreeDrawing<'a> {
     context: &'a VerbContext,
     output: VerbOutput,
@@ -26,114 +47,70 @@ struct TreeDrawing<'a> {
     bytes: u64,
 }
 
-pub(crate) async fn run(
-    context: &VerbContext,
-    path: &OsStr,
-    depth: u32,
-) -> Result<ExitStatus, VerbFailure> {
-    let top = context.directory(path, "list").await?;
+pub(super) async fn run(context: &VerbContext, args: TreeArgs) -> VerbResult {
+    let top = context.directory(&args.path, "list").await?.inode;
     let (output, bar) = VerbOutput::searching();
-    let mut drawing = TreeDrawing {
+    let mut tree = TreeDrawing {
         context,
         output,
         bar,
-        depth,
+        depth: args.depth,
         directories: 0,
         files: 0,
         bytes: 0,
     };
-    let shown = show(path);
-    if context.format == OutputFormat::Text {
-        drawing.output.line(&shown)?;
-    }
-    drawing
-        .directory(top.inode, shown, String::new(), 1)
-        .await?;
-    let TreeDrawing {
-        mut output,
-        directories,
-        files,
-        bytes,
-        ..
-    } = drawing;
-    if context.format == OutputFormat::Text {
-        let bytes = show_size(bytes);
-        output.line(format!("{directories} directories, {files} files, {bytes}"))?;
-    }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
+    tree.output.print_note(context.format, &show(&args.path))?;
+    tree.draw_directory(top, &show(&args.path), "", 1).await?;
+    let (directories, files, bytes) = (tree.directories, tree.files, show_size(tree.bytes));
+    let totals = format!("{directories} directories, {files} files, {bytes}");
+    tree.output.print_note(context.format, &totals)?;
+    tree.output.finish().map(|()| ExitStatus::Fine)
 }
 
 impl TreeDrawing<'_> {
     /// Prints the entries of a directory. `margin` is the prefix of each line.
-    fn directory(
+    async fn draw_directory(
         &mut self,
         dir: InodeId,
-        path: String,
-        margin: String,
-        level: u32,
-    ) -> BoxFuture<'_, Result<(), VerbFailure>> {
-        Box::pin(async move {
-            let (mut after, mut listed) = (None, Vec::new());
-            loop {
-                let client = &self.context.client;
-                let page = client.list_with_attributes(dir, after, LIST_ENTRIES_MAX);
-                let page = page.await;
-                let page = page.map_err(|error| VerbFailure::remote("list", &path, &error))?;
-                after = page.cursor();
-                let more = page.more;
-                self.bar.inc(page.entries.len() as u64);
-                listed.extend(page.entries);
-                if more && listed.len() < SORTED_MAX {
-                    continue;
-                }
-                listed.sort_by(|one, other| one.name.cmp(&other.name));
-                let mut entries = listed.drain(..).peekable();
-                while let Some(entry) = entries.next() {
-                    let is_last = entries.peek().is_none() && !more;
-                    let path = format!("{}/{}", path.trim_end_matches('/'), show_name(&entry.name));
-                    self.entry(&entry, &path, (&margin, is_last), level)?;
-                    if entry.dentry.inode.is_directory() && level < self.depth {
-                        let margin = format!("{margin}{}", if is_last { "    " } else { "│   " });
-                        self.directory(entry.dentry.inode, path, margin, level + 1)
-                            .await?;
-                    }
-                }
-                if !more {
-                    return Ok(());
-                }
-            }
-        })
-    }
-
-    fn entry(
-        &mut self,
-        entry: &ListEntry,
         path: &str,
-        (margin, is_last): (&str, bool),
+        margin: &str,
         level: u32,
     ) -> Result<(), VerbFailure> {
-        let size = entry.dentry.attributes.map(|known| known.size);
-        let kind = entry.dentry.inode.kind();
-        match kind {
-            InodeKind::Directory => self.directories += 1,
-            InodeKind::File | InodeKind::Symlink => {
+        let (context, bar) = (self.context, self.bar.clone());
+        let entries = context.client.stream_with_attributes(dir);
+        let chunks = entries.inspect(|_| bar.inc(1)).try_chunks(SORTED_MAX);
+        let sorted = chunks.map_err(|error| error.1).map_ok(|mut chunk| {
+            chunk.sort_by(|one, other| one.name.cmp(&other.name));
+            stream::iter(chunk).map(Ok::<_, ClientError>)
+        });
+        let mut entries = pin!(sorted.try_flatten().peekable());
+        while let Some(entry) = entries.try_next().await.with_path("list", path)? {
+            let (branch, indent) = match entries.as_mut().peek().await {
+                Some(_) => ("├── ", "│   "),
+                None => ("└── ", "    "),
+            };
+            let (inode, name) = (entry.dentry.inode, show_printable(entry.name.as_bytes()));
+            let path = format!("{}/{name}", path.trim_end_matches('/'));
+            let bytes = entry.dentry.attributes.map(|known| known.size);
+            let suffix = match inode.kind() {
+                InodeKind::Directory => "/".to_owned(),
+                InodeKind::Symlink => "@".to_owned(),
+                InodeKind::File => format!("  ({})", show_size(bytes.unwrap_or(0))),
+            };
+            let text = format!("{margin}{branch}{name}{suffix}");
+            let line = TreeLine { path, level, bytes };
+            self.output.print_record(context.format, text, &line)?;
+            if !inode.is_directory() {
                 self.files += 1;
-                self.bytes += size.unwrap_or(0);
+                self.bytes += bytes.unwrap_or(0);
+                continue;
+            }
+            self.directories += 1;
+            if level < self.depth {
+                let margin = format!("{margin}{indent}");
+                Box::pin(self.draw_directory(inode, &line.path, &margin, level + 1)).await?;
             }
         }
-        if self.context.format == OutputFormat::Json {
-            let line = json!({ "path": path, "level": level, "bytes": size });
-            return self.output.line(line.to_string());
-        }
-        let branch = if is_last { "└── " } else { "├── " };
-        let after = match (kind, size) {
-            (InodeKind::Directory, _) => "/".to_owned(),
-            (InodeKind::Symlink, _) => "@".to_owned(),
-            (InodeKind::File, Some(size)) => format!("  ({})", show_size(size)),
-            (InodeKind::File, None) => String::new(),
-        };
-        let name = show_name(&entry.name);
-        self.output.line(format!("{margin}{branch}{name}{after}"))
+        Ok(())
     }
 }

@@ -1,129 +1,109 @@
-//! `undelete`: restores removed and replaced files.
+//! The verb `eggscli undelete`.
 
 use std::ffi::{OsStr, OsString};
+use std::fmt;
 use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
 use std::time::SystemTime;
 
-use eggs_client::{ClientError, Intent, PathVersions, TreeOptions, Undeleted, Versions};
+use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
+use eggs_admin::reports::rows::show_printable;
+use eggs_client::{
+    ClientError, Intent, PathContext as _, PathError, PathVersions, TreeOptions, Versions,
+};
 use eggs_proto::shard::{Replace, Snapshot};
 use eggs_proto::{InodeId, Name, Time};
-use serde_json::{Value, json};
+use serde::Serialize;
 
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::format::time::{PointInTime, show_log_ms};
-use crate::output::{OutputFormat, VerbOutput};
+use crate::output::{ListingPrinter, VerbOutput, VerbResult};
 
-/// How much to restore.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum UndeleteDepth {
-    /// One entry.
-    One,
-    /// A directory with its entries.
-    Tree,
+/// Restore a removed or replaced file or directory.
+#[derive(Debug, clap::Args)]
+pub(crate) struct UndeleteArgs {
+    /// Also restore the content of a directory. If the directory exists, restore the entries that
+    /// were removed from it.
+    #[arg(short, long)]
+    recursive: bool,
+    /// Restore under NAME in the same directory.
+    #[arg(long = "as", value_name = "NAME")]
+    name: Option<OsString>,
+    /// Restore the version that existed at TIME instead of the newest one. `cat --help` shows the
+    /// formats.
+    #[arg(long, value_name = "TIME", value_parser = parse_when)]
+    version: Option<PointInTime>,
+    /// Restore only entries that were removed at or after TIME.
+    #[arg(long, value_name = "TIME", value_parser = parse_when)]
+    deleted_after: Option<PointInTime>,
+    /// Replace an existing file, which then becomes an old version.
+    #[arg(long)]
+    replace: bool,
+    /// List what would be restored, and change nothing.
+    #[arg(short = 'n', long)]
+    dry_run: bool,
+    /// The former path.
+    path: OsString,
 }
 
-impl UndeleteDepth {
-    /// Of the flag.
-    pub(crate) const fn of(recursive: bool) -> Self {
-        if recursive { Self::Tree } else { Self::One }
+pub(super) async fn run(context: &VerbContext, args: UndeleteArgs) -> VerbResult {
+    let (client, path, now) = (&context.client, &args.path, SystemTime::now());
+    let options = TreeOptions {
+        deleted_after: args.deleted_after.map(|when| when.time(now)),
+        intent: if args.dry_run {
+            Intent::Plan
+        } else {
+            Intent::Do
+        },
+    };
+    let places = client.path_history(path.as_bytes()).await;
+    let places = places.with_path("restore", path)?;
+    let versions = &places.first().expect("the list is never empty").versions;
+    let mut job = UndeleteJob {
+        context,
+        options,
+        listing: ListingPrinter::new(context.format, VerbOutput::new()),
+        restored: 0,
+        failure: None,
+    };
+    if let Some(dir) = existing_tree(versions, &args) {
+        job.restore_content(dir, &show(path)).await?;
+        return job.finish();
     }
-}
-
-/// What the flag means.
-pub(crate) const fn replace(replace: bool) -> Replace {
-    if replace {
+    let at = args.version.map(|when| when.time(now));
+    let chosen = choose_among(&places, at, options.deleted_after);
+    let (place, version) = chosen.ok_or_else(|| explain_no_version(path, versions))?;
+    let name = match &args.name {
+        Some(name) => Name::new(name.as_bytes()).map_err(ClientError::from),
+        None => Ok(versions.entry.name.clone()),
+    };
+    let name = name.with_path("restore", path)?;
+    let replace = if args.replace {
         Replace::Files
     } else {
         Replace::Never
-    }
-}
-
-/// What the flag means.
-pub(crate) const fn intent(dry_run: bool) -> Intent {
-    if dry_run { Intent::Plan } else { Intent::Do }
-}
-
-/// What the command line says.
-#[derive(Clone, Debug)]
-pub(crate) struct UndeleteOptions {
-    pub(crate) depth: UndeleteDepth,
-    pub(crate) name: Option<OsString>,
-    pub(crate) version: Option<PointInTime>,
-    pub(crate) deleted_after: Option<PointInTime>,
-    pub(crate) replace: Replace,
-    pub(crate) intent: Intent,
-}
-
-pub(crate) async fn run(
-    context: &VerbContext,
-    path: &OsStr,
-    options: UndeleteOptions,
-) -> Result<ExitStatus, VerbFailure> {
-    let failed = |error| VerbFailure::remote("bring back", show(path), &error);
-    let now = SystemTime::now();
-    let since = options.deleted_after.map(|when| when.time(now));
-    let at = options.version.map(|when| when.time(now));
-    let places = context.client.path_history(path.as_bytes()).await;
-    let places = places.map_err(failed)?;
-    let versions = &places.first().expect("the list is never empty").versions;
-    let mut job = UndeleteJob {
-        format: context.format,
-        intent: options.intent,
-        output: VerbOutput::new(),
-        told: Vec::new(),
-        done: 0,
-        failed: None,
     };
-    let below = match tree(versions, &options) {
-        Some(dir) => Some((dir, show(path))),
-        None => {
-            let chosen = choose_among(&places, at, since);
-            let (place, version) = chosen.ok_or_else(|| nothing(path, versions))?;
-            let name = match &options.name {
-                Some(name) => Name::new(name.as_bytes()).map_err(|bad| failed(bad.into()))?,
-                None => versions.entry.name.clone(),
-            };
-            let shown = renamed(path, &name);
-            let outcome = match options.intent {
-                Intent::Plan => Ok(()),
-                Intent::Do => {
-                    let client = &context.client;
-                    let restored = client.undelete_path(place, version, &name, options.replace);
-                    restored.await.map(drop)
-                }
-            };
-            let back = outcome.is_ok();
-            job.tell(&shown, version, outcome)?;
-            let restored = (back && version.inode.is_directory()).then_some((version.inode, shown));
-            match options.depth {
-                UndeleteDepth::Tree => restored,
-                UndeleteDepth::One => {
-                    if let Some((_, shown)) = restored {
-                        let hint = "restores what was in the directory";
-                        eprintln!("eggscli: `eggscli undelete -r {shown}` {hint}");
-                    }
-                    None
-                }
-            }
+    let outcome = match options.intent {
+        Intent::Plan => Ok(version.inode),
+        Intent::Do => client.undelete_path(place, version, &name, replace).await,
+    };
+    let path = with_last_name(path, &name);
+    job.report_version(&path, version, outcome.map(drop))?;
+    if job.restored > 0 && version.inode.is_directory() {
+        if args.recursive {
+            job.restore_content(version.inode, &path).await?;
+        } else {
+            eprintln!("eggscli: `eggscli undelete -r {path}` restores the directory's content");
         }
-    };
-    if let Some((dir, shown)) = below {
-        let options = TreeOptions {
-            deleted_after: since,
-            intent: options.intent,
-        };
-        job.tree(context, (dir, &shown), options).await?;
     }
-    job.end()
+    job.finish()
 }
 
-/// The existing directory, if the user wants its removed entries.
-fn tree(versions: &Versions, options: &UndeleteOptions) -> Option<InodeId> {
-    let only_below = options.version.is_none() && options.name.is_none();
+/// Returns the directory if it exists and the user asks for its removed entries.
+fn existing_tree(versions: &Versions, args: &UndeleteArgs) -> Option<InodeId> {
+    let only_below = args.recursive && args.version.is_none() && args.name.is_none();
     let current = versions.current?.inode;
-    let meant = only_below && options.depth == UndeleteDepth::Tree && current.is_directory();
-    meant.then_some(current)
+    (only_below && current.is_directory()).then_some(current)
 }
 
 /// Chooses among the current and the former directories of the path: the last removal wins.
@@ -133,12 +113,12 @@ fn choose_among(
     since: Option<Time>,
 ) -> Option<(&PathVersions, &Snapshot)> {
     let oldest_first = places.iter().rev();
-    let each = oldest_first.filter_map(|it| Some((it, choose(&it.versions, at, since)?)));
+    let each = oldest_first.filter_map(|it| Some((it, choose_version(&it.versions, at, since)?)));
     each.max_by_key(|(_, version)| version.removed)
 }
 
 /// Chooses the version to restore. Without a time, it is the one that was removed last.
-fn choose(versions: &Versions, at: Option<Time>, since: Option<Time>) -> Option<&Snapshot> {
+fn choose_version(versions: &Versions, at: Option<Time>, since: Option<Time>) -> Option<&Snapshot> {
     let chosen = match at {
         None => versions.newest_kept(),
         Some(time) => versions.set_aside_at(time).or(versions.old_at(time)),
@@ -146,138 +126,112 @@ fn choose(versions: &Versions, at: Option<Time>, since: Option<Time>) -> Option<
     chosen.filter(|old| old.owned && !old.collecting && Some(old.removed) >= since)
 }
 
-fn nothing(path: &OsStr, versions: &Versions) -> VerbFailure {
+fn explain_no_version(path: &OsStr, versions: &Versions) -> VerbFailure {
     let path = show(path);
-    let sentence = if versions
-        .current
-        .as_ref()
-        .is_some_and(|now| now.inode.is_directory())
-    {
-        format!("{path} is there; `eggscli undelete -r {path}` restores what was removed from it")
+    let sentence = if versions.current.is_some_and(|now| now.inode.is_directory()) {
+        format!("{path} exists; `eggscli undelete -r {path}` restores what was removed from it")
     } else {
-        format!(
-            "cannot bring back {path}: there is no old version that could; see `eggscli history`"
-        )
+        format!("cannot restore {path}: no old version matches; see `eggscli history`")
     };
     VerbFailure::new(ExitStatus::Failed, sentence)
 }
 
-/// Replaces the last name of a path.
-fn renamed(path: &OsStr, name: &Name) -> String {
-    let text = show(path);
-    let text = text.trim_end_matches('/');
-    let parent = text.rfind('/').map_or("", |at| &text[..=at]);
-    format!("{parent}{name}")
+fn with_last_name(path: &OsStr, name: &Name) -> String {
+    show(Path::new(path).with_file_name(name.to_string()).as_ref())
 }
 
-struct UndeleteJob {
-    format: OutputFormat,
-    intent: Intent,
-    output: VerbOutput,
-    told: Vec<Value>,
-    done: u64,
+#[derive(Serialize)]
+struct RestoredVersion<'a> {
+    path: &'a str,
+    inode: String,
+    created_ms: Time,
+    removed_ms: Time,
+    outcome: &'static str,
+    error: Option<String>,
+}
+
+impl fmt::Display for RestoredVersion<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (path, removed) = (show_printable(self.path), show_log_ms(self.removed_ms));
+        write!(f, "{} {path}  (removed {removed})", self.outcome)?;
+        self.error.iter().try_for_each(|why| write!(f, ": {why}"))
+    }
+}
+
+struct UndeleteJob<'a> {
+    context: &'a VerbContext,
+    options: TreeOptions,
+    listing: ListingPrinter,
+    restored: u64,
     /// The first failure.
-    failed: Option<VerbFailure>,
+    failure: Option<PathError>,
 }
 
-impl UndeleteJob {
-    async fn tree(
-        &mut self,
-        context: &VerbContext,
-        (dir, shown): (InodeId, &str),
-        options: TreeOptions,
-    ) -> Result<(), VerbFailure> {
-        let mut broken = Ok(());
-        let parent = shown.trim_end_matches('/');
-        let tell = |one: Undeleted| {
+impl UndeleteJob<'_> {
+    async fn restore_content(&mut self, dir: InodeId, path: &str) -> Result<(), VerbFailure> {
+        let (parent, mut printed) = (path.trim_end_matches('/'), Ok(()));
+        let walk = self.context.client.undelete_tree(dir, self.options, |one| {
             let path = format!("{parent}/{}", String::from_utf8_lossy(&one.path));
-            let told = self.tell(&path, &one.version, one.outcome);
-            if broken.is_ok() {
-                broken = told;
+            if let Err(failure) = self.report_version(&path, &one.version, one.outcome) {
+                printed = Err(failure);
             }
-        };
-        let walked = context.client.undelete_tree(dir, options, tell).await;
-        if let Err(error) = walked {
-            let failure = VerbFailure::remote("bring back all of", shown, &error);
-            self.failed.get_or_insert(failure);
+        });
+        if let Err(error) = walk.await.with_path("restore all of", path) {
+            self.failure.get_or_insert(error);
         }
-        broken
+        printed
     }
 
-    fn tell(
+    fn report_version(
         &mut self,
         path: &str,
         version: &Snapshot,
         outcome: Result<(), ClientError>,
     ) -> Result<(), VerbFailure> {
-        let word = match (&outcome, self.intent) {
-            (Err(_), _) => "failed",
-            (Ok(()), Intent::Do) => "restored",
-            (Ok(()), Intent::Plan) => "would restore",
+        let report = RestoredVersion {
+            path,
+            inode: version.inode.to_string(),
+            created_ms: version.key.created,
+            removed_ms: version.removed,
+            outcome: match (&outcome, self.options.intent) {
+                (Err(_), _) => "failed",
+                (Ok(()), Intent::Do) => "restored",
+                (Ok(()), Intent::Plan) => "would restore",
+            },
+            error: outcome.as_ref().err().map(ToString::to_string),
         };
-        let error = outcome.as_ref().err().map(ToString::to_string);
-        match outcome {
-            Ok(()) => self.done += 1,
-            Err(error) => {
-                let failure = VerbFailure::remote("bring back", path, &error);
-                self.failed.get_or_insert(failure);
-            }
+        match outcome.with_path("restore", path) {
+            Ok(()) => self.restored += 1,
+            Err(error) => _ = self.failure.get_or_insert(error),
         }
-        match self.format {
-            OutputFormat::Json => self.told.push(json!({
-                "path": path,
-                "inode": version.inode.to_string(),
-                "created_ms": version.key.created.0,
-                "removed_ms": version.removed.0,
-                "outcome": word,
-                "error": error,
-            })),
-            OutputFormat::Text => {
-                let removed = show_log_ms(version.removed);
-                let text: String = format!("{word} {path}  (removed {removed})");
-                let why = error.map_or(String::new(), |error| format!(": {error}"));
-                self.output.line(clean(&format!("{text}{why}")))?;
-            }
-        }
-        Ok(())
+        self.listing.print(&report)
     }
 
-    fn end(mut self) -> Result<ExitStatus, VerbFailure> {
-        match self.format {
-            OutputFormat::Json => self.output.json(&Value::Array(self.told))?,
-            OutputFormat::Text if self.done == 0 && self.failed.is_none() => {
-                self.output.line("nothing to bring back")?;
+    fn finish(self) -> VerbResult {
+        self.listing.finish()?;
+        match (self.failure.map(VerbFailure::from), self.restored) {
+            (None, 0) => {
+                self.context.format.print_step(&"nothing to restore");
+                Ok(ExitStatus::Fine)
             }
-            OutputFormat::Text => {}
-        }
-        self.output.finish()?;
-        match (self.failed, self.done) {
             (None, _) => Ok(ExitStatus::Fine),
             (Some(failure), 0) => Err(failure),
             (Some(failure), _) => {
-                if let VerbFailure::Said { sentence, .. } = &failure {
-                    eprintln!("eggscli: {sentence}");
-                }
+                failure.print();
                 Ok(ExitStatus::Partly)
             }
         }
     }
 }
 
-/// Control characters must not reach the terminal.
-fn clean(text: &str) -> String {
-    text.chars()
-        .map(|c| if c.is_control() { '?' } else { c })
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use eggs_client::OldEntry;
+    use eggs_proto::cdc::EntryName;
     use eggs_proto::shard::{Dentry, SnapshotKey, SnapshotKind};
     use eggs_proto::{InodeKind, NameHash, ShardId};
 
     use super::*;
+    use crate::tests::parse_args;
 
     fn versions(old: &[(u64, u64)], current: Option<InodeId>) -> Versions {
         let name = Name::new("f").unwrap();
@@ -297,7 +251,7 @@ mod tests {
             kind: SnapshotKind::Version,
         };
         Versions {
-            entry: OldEntry {
+            entry: EntryName {
                 dir: InodeId::ROOT,
                 name: name.clone(),
             },
@@ -311,7 +265,7 @@ mod tests {
     }
 
     fn chosen(versions: &Versions, at: Option<u64>, since: Option<u64>) -> Option<u64> {
-        let version = choose(versions, at.map(Time), since.map(Time));
+        let version = choose_version(versions, at.map(Time), since.map(Time));
         version.map(|version| version.key.created.0)
     }
 
@@ -361,21 +315,17 @@ mod tests {
     #[test]
     fn of_a_directory_that_is_there_the_tree_is_meant() {
         let dir = InodeId::new(InodeKind::Directory, ShardId(3), 1);
-        let mut options = UndeleteOptions {
-            depth: UndeleteDepth::of(true),
-            name: None,
-            version: None,
-            deleted_after: None,
-            replace: replace(false),
-            intent: intent(true),
-        };
-        assert_eq!(tree(&versions(&[], Some(dir)), &options), Some(dir));
-        assert_eq!(tree(&versions(&[], None), &options), None);
+        let mut options: UndeleteArgs = parse_args("-r -n /d").unwrap();
+        assert_eq!(
+            existing_tree(&versions(&[], Some(dir)), &options),
+            Some(dir)
+        );
+        assert_eq!(existing_tree(&versions(&[], None), &options), None);
         options.version = Some(PointInTime::At(1));
-        assert_eq!(tree(&versions(&[], Some(dir)), &options), None);
+        assert_eq!(existing_tree(&versions(&[], Some(dir)), &options), None);
         options.version = None;
-        options.depth = UndeleteDepth::of(false);
-        assert_eq!(tree(&versions(&[], Some(dir)), &options), None);
+        options.recursive = false;
+        assert_eq!(existing_tree(&versions(&[], Some(dir)), &options), None);
     }
 
     #[test]
@@ -387,7 +337,17 @@ mod tests {
             ("/a/", "/new"),
             ("/a", "/new"),
         ] {
-            assert_eq!(renamed(OsStr::new(old), &name), new);
+            assert_eq!(with_last_name(OsStr::new(old), &name), new);
         }
+    }
+
+    #[test]
+    fn undelete_parses_absolute_and_relative_times() {
+        let args: UndeleteArgs =
+            parse_args("-r --as b --version @5 --deleted-after 10m -n /a").unwrap();
+        assert!(args.recursive && args.dry_run && !args.replace);
+        assert_eq!((args.name, args.path), (Some("b".into()), "/a".into()));
+        assert_eq!(args.version, Some(PointInTime::At(5)));
+        assert_eq!(args.deleted_after, Some(PointInTime::Ago(600_000)));
     }
 }

@@ -1,55 +1,44 @@
-//! `write`: makes a file from an argument.
+//! The verb `eggscli write`.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt as _;
 
-use eggs_client::ClientError;
-use eggs_proto::AttributeChange;
+use eggs_client::{EntryPath, PathContext as _};
 use eggs_proto::shard::Replace;
-use serde_json::json;
+use eggs_proto::{AttributeChange, InodeKind};
+use serde::Serialize;
 
-use super::put::destination;
-use crate::context::{VerbContext, attributes, show};
-use crate::failure::{ExitStatus, VerbFailure};
-use crate::output::{OutputFormat, VerbOutput};
+use super::paths::resolve_target;
+use crate::context::{VerbContext, masked_attributes};
+use crate::output::VerbResult;
 
-/// Whether to add a line feed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LineFeed {
-    Added,
-    AsGiven,
-}
-
-impl From<bool> for LineFeed {
-    fn from(flag: bool) -> Self {
-        if flag { Self::Added } else { Self::AsGiven }
-    }
-}
-
-pub(crate) async fn run(
-    context: &VerbContext,
-    path: &OsStr,
+/// Create a file that contains TEXT. An existing file is replaced.
+#[derive(Debug, clap::Args)]
+pub(crate) struct WriteArgs {
+    /// The file.
+    path: OsString,
+    /// Its content.
     text: OsString,
-    line_feed: LineFeed,
-) -> Result<ExitStatus, VerbFailure> {
-    let place = destination(context, path, None).await?;
-    let mut content = text.into_vec();
-    if line_feed == LineFeed::Added {
-        content.push(b'\n');
-    }
-    let note = place.name.to_string();
-    let mut writer = context.client.create(place.dir, attributes(0o666), &note);
-    let failed = |error: ClientError| VerbFailure::remote("write", show(path), &error);
-    writer.write(&content).await.map_err(failed)?;
-    let change = AttributeChange::default();
-    let linked = writer
-        .link(&place.name, Replace::Files, change)
-        .await
-        .map_err(failed)?;
-    if context.format == OutputFormat::Json {
-        let mut output = VerbOutput::new();
-        output.json(&json!({ "inode": linked.inode.to_string(), "size": content.len() }))?;
-        output.finish()?;
-    }
-    Ok(ExitStatus::Fine)
+    /// End the content with a line feed.
+    #[arg(long)]
+    newline: bool,
+}
+
+#[derive(Serialize)]
+struct WrittenFile {
+    inode: String,
+    size: usize,
+}
+
+pub(super) async fn run(context: &VerbContext, args: WriteArgs) -> VerbResult {
+    let (client, path, mut content) = (&context.client, &args.path, args.text.into_vec());
+    content.extend(args.newline.then_some(b'\n'));
+    let EntryPath { dir, name, .. } = resolve_target(client, path, None, InodeKind::File).await?;
+    let mut writer = client.create(dir, masked_attributes(0o666), &name.to_string());
+    writer.write(&content).await.with_path("write", path)?;
+    let published = writer.link(&name, Replace::Files, AttributeChange::default());
+    context.format.print_if_json(&WrittenFile {
+        inode: published.await.with_path("write", path)?.inode.to_string(),
+        size: content.len(),
+    })
 }

@@ -1,184 +1,169 @@
-//! `xattr`: shows and changes extended attributes.
+//! The verb `eggscli xattr list|get|set|remove`.
 
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
+use std::ffi::OsString;
+use std::fmt;
+use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
-use eggs_client::FollowLast;
+use clap::builder::{OsStringValueParser, TypedValueParser as _};
+use eggs_admin::ErrorContext as _;
+use eggs_admin::reports::rows::show_printable;
+use eggs_client::{FollowLast, PathContext as _};
+use eggs_proto::hex::to_hex;
 use eggs_proto::{Xattr, XattrMode, XattrName};
-use serde_json::{Value, json};
+use serde::Serialize;
 
-use super::args::XattrVerb;
+use super::cat::encode_bytes;
 use crate::context::{VerbContext, show};
-use crate::failure::{ExitStatus, VerbFailure};
-use crate::output::{OutputFormat, VerbOutput};
+use crate::failure::ExitStatus;
+use crate::output::{ListingPrinter, VerbOutput, VerbResult};
 
-pub(crate) async fn run(context: &VerbContext, verb: XattrVerb) -> Result<ExitStatus, VerbFailure> {
+/// Show or change extended attributes.
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum XattrVerb {
+    /// List all extended attributes with their values.
+    List {
+        /// A file or directory.
+        path: OsString,
+    },
+    /// Print the value of an extended attribute.
+    Get(NamedXattr),
+    /// Set an extended attribute.
+    Set(SetXattrArgs),
+    /// Remove an extended attribute.
+    Remove(NamedXattr),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct NamedXattr {
+    /// A file or directory.
+    path: OsString,
+    /// The name of the attribute, such as user.origin.
+    #[arg(value_parser = OsStringValueParser::new().try_map(|name| XattrName::new(name.as_bytes())))]
+    name: XattrName,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct SetXattrArgs {
+    /// Fail if the attribute exists.
+    #[arg(long, conflicts_with = "replace")]
+    create: bool,
+    /// Fail if the attribute does not exist.
+    #[arg(long)]
+    replace: bool,
+    #[command(flatten)]
+    xattr: NamedXattr,
+    /// The value, at most 64 KiB.
+    value: OsString,
+}
+
+impl SetXattrArgs {
+    const fn mode(&self) -> XattrMode {
+        match (self.create, self.replace) {
+            (true, _) => XattrMode::Create,
+            (false, true) => XattrMode::Replace,
+            (false, false) => XattrMode::Set,
+        }
+    }
+}
+
+pub(super) async fn run(context: &VerbContext, verb: XattrVerb) -> VerbResult {
+    let (client, mut output) = (&context.client, VerbOutput::new());
     match verb {
-        XattrVerb::List { path } => list(context, &path).await,
-        XattrVerb::Get { path, name } => get(context, &path, &name).await,
-        XattrVerb::Set {
-            create,
-            replace,
-            path,
-            name,
-            value,
-        } => {
-            let mode = mode(create, replace);
-            set(context, &path, xattr(&name, &value)?, mode).await
-        }
-        XattrVerb::Remove { path, name } => remove(context, &path, &name).await,
-    }
-}
-
-/// Translates the options. The command line allows one of them.
-const fn mode(create: bool, replace: bool) -> XattrMode {
-    match (create, replace) {
-        (true, _) => XattrMode::Create,
-        (false, true) => XattrMode::Replace,
-        (false, false) => XattrMode::Set,
-    }
-}
-
-fn parse_name(text: &OsStr) -> Result<XattrName, VerbFailure> {
-    XattrName::new(text.as_bytes()).map_err(|bad| VerbFailure::usage(bad.to_string()))
-}
-
-fn xattr(name: &OsStr, value: &OsStr) -> Result<Xattr, VerbFailure> {
-    Ok(Xattr {
-        name: parse_name(name)?,
-        value: value.as_bytes().to_vec(),
-    })
-}
-
-async fn list(context: &VerbContext, path: &OsStr) -> Result<ExitStatus, VerbFailure> {
-    let found = context.resolve(path, FollowLast::Yes, "show").await?;
-    let all = context.client.xattrs(found.inode).await;
-    let all = all.map_err(|error| VerbFailure::remote("show", show(path), &error))?;
-    let mut output = VerbOutput::new();
-    match context.format {
-        OutputFormat::Json => output.json(&all.iter().map(as_json).collect())?,
-        OutputFormat::Text => {
-            for one in &all {
-                output.line(line(one))?;
+        XattrVerb::List { path } => {
+            let found = context.resolve(&path, FollowLast::Yes, "show").await?;
+            let mut listing = ListingPrinter::new(context.format, output);
+            for xattr in client.xattrs(found.inode).await.with_path("show", path)? {
+                listing.print(&XattrReport::new(&xattr.name, &xattr.value))?;
             }
+            return listing.finish();
+        }
+        XattrVerb::Get(NamedXattr { path, name }) => {
+            let found = context.resolve(&path, FollowLast::Yes, "show").await?;
+            let value = client.xattr(found.inode, &name).await;
+            let value = value.context(format!("show {name} of {}", show(&path)))?;
+            output.print_record(context.format, &value, &XattrReport::new(&name, &value))?;
+        }
+        XattrVerb::Set(args) => {
+            let (mode, value) = (args.mode(), args.value.into_vec());
+            let NamedXattr { path, name } = args.xattr;
+            let action = format!("set {name} of {}", show(&path));
+            let found = context.resolve(&path, FollowLast::Yes, "change").await?;
+            let set = client.set_xattr(found.inode, Xattr { name, value }, mode);
+            set.await.context(action)?;
+        }
+        XattrVerb::Remove(NamedXattr { path, name }) => {
+            let found = context.resolve(&path, FollowLast::Yes, "change").await?;
+            let removed = client.remove_xattr(found.inode, &name).await;
+            removed.context(format!("remove {name} of {}", show(&path)))?;
         }
     }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
+    output.finish().map(|()| ExitStatus::Fine)
 }
 
-async fn get(context: &VerbContext, path: &OsStr, name: &OsStr) -> Result<ExitStatus, VerbFailure> {
-    let name = parse_name(name)?;
-    let found = context.resolve(path, FollowLast::Yes, "show").await?;
-    let value = context.client.xattr(found.inode, &name).await;
-    let value = value.map_err(|error| {
-        VerbFailure::remote("show", format!("{name} of {}", show(path)), &error)
-    })?;
-    let mut output = VerbOutput::new();
-    match context.format {
-        OutputFormat::Json => output.json(&as_json(&Xattr { name, value }))?,
-        OutputFormat::Text => output.line(value)?,
-    }
-    output.finish()?;
-    Ok(ExitStatus::Fine)
+#[derive(Serialize)]
+struct XattrReport {
+    name: String,
+    encoding: &'static str,
+    value: String,
 }
 
-async fn set(
-    context: &VerbContext,
-    path: &OsStr,
-    xattr: Xattr,
-    mode: XattrMode,
-) -> Result<ExitStatus, VerbFailure> {
-    let what = format!("{} of {}", xattr.name, show(path));
-    let found = context.resolve(path, FollowLast::Yes, "change").await?;
-    let done = context.client.set_xattr(found.inode, xattr, mode).await;
-    done.map_err(|error| VerbFailure::remote("set", what, &error))?;
-    Ok(ExitStatus::Fine)
-}
-
-async fn remove(
-    context: &VerbContext,
-    path: &OsStr,
-    name: &OsStr,
-) -> Result<ExitStatus, VerbFailure> {
-    let name = parse_name(name)?;
-    let found = context.resolve(path, FollowLast::Yes, "change").await?;
-    let done = context.client.remove_xattr(found.inode, &name).await;
-    done.map_err(|error| {
-        VerbFailure::remote("remove", format!("{name} of {}", show(path)), &error)
-    })?;
-    Ok(ExitStatus::Fine)
-}
-
-/// Formats a value: text without control characters as it is, other bytes in hexadecimal.
-fn line(one: &Xattr) -> String {
-    match text(&one.value) {
-        Some(text) if !text.chars().any(char::is_control) => {
-            format!("{}={text}", show_xattr_name(&one.name))
+impl XattrReport {
+    fn new(name: &XattrName, value: &[u8]) -> Self {
+        let (encoding, value) = encode_bytes(value);
+        Self {
+            name: name.to_string(),
+            encoding,
+            value,
         }
-        Some(_) | None => format!("{}=0x{}", show_xattr_name(&one.name), hex(&one.value)),
     }
 }
 
-/// Control characters must not reach the terminal.
-fn show_xattr_name(name: &XattrName) -> String {
-    let text = name.to_string();
-    text.chars()
-        .map(|c| if c.is_control() { '?' } else { c })
-        .collect()
-}
-
-fn as_json(one: &Xattr) -> Value {
-    let (encoding, value) = match text(&one.value) {
-        Some(text) => ("utf-8", text.to_owned()),
-        None => ("hex", hex(&one.value)),
-    };
-    json!({ "name": one.name.to_string(), "encoding": encoding, "value": value })
-}
-
-fn text(value: &[u8]) -> Option<&str> {
-    std::str::from_utf8(value).ok()
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+impl fmt::Display for XattrReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (name, value) = (show_printable(&self.name), &self.value);
+        match self.encoding {
+            "hex" => write!(f, "{name}=0x{value}"),
+            _ if value.contains(char::is_control) => {
+                write!(f, "{name}=0x{}", to_hex(value.as_bytes()))
+            }
+            _ => write!(f, "{name}={value}"),
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::parse_args;
 
-    fn of(value: &[u8]) -> Xattr {
-        Xattr {
-            name: XattrName::new("user.a").unwrap(),
-            value: value.to_vec(),
-        }
+    #[test]
+    fn list_prints_binary_values_in_hex() {
+        let report = |value: &[u8]| XattrReport::new(&XattrName::new("user.a").unwrap(), value);
+        assert_eq!(report(b"text").to_string(), "user.a=text");
+        assert_eq!(report(b"").to_string(), "user.a=");
+        assert_eq!(report(b"a\nb").to_string(), "user.a=0x610a62");
+        assert_eq!(report(b"a\nb").value, "a\nb");
+        let binary = report(&[0xff]);
+        assert_eq!(binary.to_string(), "user.a=0xff");
+        assert_eq!((binary.encoding, &*binary.value), ("hex", "ff"));
     }
 
     #[test]
-    fn values_are_shown_as_text_if_they_are() {
-        assert_eq!(line(&of(b"text")), "user.a=text");
-        assert_eq!(line(&of(b"")), "user.a=");
-        assert_eq!(line(&of(b"a\nb")), "user.a=0x610a62");
-        assert_eq!(line(&of(&[0xff])), "user.a=0xff");
-        let json = as_json(&of(&[0xff]));
+    fn set_parses_modes_and_rejects_bad_arguments() {
+        let parse = parse_args::<SetXattrArgs>;
+        let args = parse("--create /f user.a 1").unwrap();
+        assert_eq!((args.mode(), args.value), (XattrMode::Create, "1".into()));
         assert_eq!(
-            (&json["encoding"], &json["value"]),
-            (&"hex".into(), &"ff".into())
+            parse("--replace /f user.a 1").unwrap().mode(),
+            XattrMode::Replace
         );
-        assert_eq!(as_json(&of(b"a\nb"))["value"], "a\nb");
-    }
-
-    #[test]
-    fn bad_names_are_usage_errors() {
-        assert!(matches!(
-            parse_name(OsStr::new("")),
-            Err(VerbFailure::Said {
-                exit: ExitStatus::Usage,
-                ..
-            })
-        ));
-        assert_eq!(mode(true, false), XattrMode::Create);
-        assert_eq!(mode(false, true), XattrMode::Replace);
+        let empty_name = "/f  1";
+        for bad in [
+            "--create /f user.a -1",
+            "--create --replace /f user.a 1",
+            empty_name,
+        ] {
+            assert_eq!(parse(bad).unwrap_err().exit_code(), 2, "{bad}");
+        }
     }
 }

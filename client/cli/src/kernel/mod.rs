@@ -8,8 +8,7 @@ mod tls;
 use clap::Subcommand;
 
 use crate::args::GlobalOptions;
-use crate::failure::{ExitStatus, VerbFailure};
-use crate::output::OutputFormat;
+use crate::output::VerbResult;
 
 /// What `mount.eggsfs` needs for the kernel module.
 #[derive(Debug, Subcommand)]
@@ -20,17 +19,14 @@ pub enum KernelVerb {
         #[arg(long, value_name = "NAME")]
         root: Option<String>,
     },
-    /// Open the connections of one mount until it ends. The standard input is its /dev/eggsfs.
+    /// Open connections for one mount until it is unmounted. Standard input must be the mount's
+    /// descriptor of /dev/eggsfs.
     Serve,
 }
 
-pub(crate) async fn run(
-    args: &GlobalOptions,
-    format: OutputFormat,
-    verb: &KernelVerb,
-) -> Result<ExitStatus, VerbFailure> {
+pub(crate) async fn run(args: &GlobalOptions, verb: &KernelVerb) -> VerbResult {
     match verb {
-        KernelVerb::Options { root } => options::run(args, format, root.as_deref()).await,
+        KernelVerb::Options { root } => options::run(args, root.as_deref()).await,
         KernelVerb::Serve => serve::run(args).await,
     }
 }

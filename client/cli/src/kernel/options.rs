@@ -1,18 +1,19 @@
-//! `kernel options`: tells the module what it cannot read from a credential.
+//! `kernel options`: derives mount options from the credential, which the module cannot read.
 
 use eggs_proto::AccessRight;
-use serde_json::json;
+use serde::Serialize;
 
 use crate::access::connect;
 use crate::args::GlobalOptions;
 use crate::failure::{ExitStatus, VerbFailure};
-use crate::output::{OutputFormat, VerbOutput};
+use crate::output::{VerbOutput, VerbResult};
 
-pub(super) async fn run(
-    args: &GlobalOptions,
-    format: OutputFormat,
-    root: Option<&str>,
-) -> Result<ExitStatus, VerbFailure> {
+#[derive(Serialize)]
+struct MountOptions {
+    options: Vec<String>,
+}
+
+pub(super) async fn run(args: &GlobalOptions, root: Option<&str>) -> VerbResult {
     let credentials = connect(args).await?.cluster().rpc().credentials().clone();
     let mut options = Vec::new();
     if let Some(credential) = credentials.identity() {
@@ -23,14 +24,11 @@ pub(super) async fn run(
         }
     } else if root.is_some() {
         return Err(VerbFailure::usage(
-            "only an identity has named roots: leave root= out",
+            "the option root= needs the credential of an identity; omit it with a client secret",
         ));
     }
     let mut output = VerbOutput::new();
-    match format {
-        OutputFormat::Text => output.line(options.join(","))?,
-        OutputFormat::Json => output.json(&json!({ "options": options }))?,
-    }
+    output.print_record(args.format(), options.join(","), &MountOptions { options })?;
     output.finish()?;
     Ok(ExitStatus::Fine)
 }

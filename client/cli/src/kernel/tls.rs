@@ -10,7 +10,7 @@ use rustls::{ConnectionTrafficSecrets, ExtractedSecrets};
 
 /// From now on, the kernel encrypts and decrypts all bytes of the socket.
 pub(super) fn install_keys(socket: &TcpStream, secrets: &ExtractedSecrets) -> io::Result<()> {
-    set_option(socket, (libc::SOL_TCP, libc::TCP_ULP), b"tls")?;
+    set_option(socket, libc::SOL_TCP, libc::TCP_ULP, b"tls")?;
     for (direction, (sequence, secret)) in
         [(libc::TLS_TX, &secrets.tx), (libc::TLS_RX, &secrets.rx)]
     {
@@ -27,13 +27,13 @@ pub(super) fn install_keys(socket: &TcpStream, secrets: &ExtractedSecrets) -> io
             salt,
             &sequence.to_be_bytes(),
         ];
-        set_option(socket, (libc::SOL_TLS, direction), &info.concat())?;
+        set_option(socket, libc::SOL_TLS, direction, &info.concat())?;
     }
     Ok(())
 }
 
 #[allow(unsafe_code)]
-fn set_option(socket: &TcpStream, (level, name): (c_int, c_int), value: &[u8]) -> io::Result<()> {
+fn set_option(socket: &TcpStream, level: c_int, name: c_int, value: &[u8]) -> io::Result<()> {
     let length = value.len() as libc::socklen_t;
     // SAFETY: the borrow keeps the socket open. The kernel only reads `length` bytes of the value.
     let result = unsafe {

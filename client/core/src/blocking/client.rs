@@ -2,9 +2,6 @@
 
 use std::sync::Arc;
 
-use eggs_proto::NewAttributes;
-use rustix::process::{getegid, geteuid};
-
 use super::connection::{Connection, StopCheck};
 use super::error::BlockingError;
 use super::process_bound::PerProcess;
@@ -83,16 +80,5 @@ impl BlockingClient {
             connection,
         } = &*self.0;
         connection.get(|| Connection::open(config.clone(), stop.clone()).map(Arc::new))
-    }
-}
-
-/// Attributes of new files and directories of this process.
-pub(super) fn own_attributes(mode: u32) -> NewAttributes {
-    NewAttributes {
-        mode,
-        uid: geteuid().as_raw(),
-        gid: getegid().as_raw(),
-        mtime: None,
-        atime: None,
     }
 }

@@ -52,7 +52,6 @@ mod names;
 mod process_bound;
 mod ranges;
 mod reader;
-mod remove_tree;
 mod writer;
 
 pub use client::BlockingClient;

@@ -4,12 +4,33 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::Replace;
 use eggs_proto::{Name, Refusal};
 
-use super::client::{BlockingClient, own_attributes};
+use super::client::BlockingClient;
 use super::error::BlockingError;
 use crate::namespace::RenameEntry;
 use crate::path::{FollowLast, Resolved};
+use crate::tree::{EntryPath, own_attributes};
 
 impl BlockingClient {
+    /// Removes a directory with everything below it. See [`crate::Client::remove_tree`].
+    ///
+    /// # Errors
+    /// `NotFound`, `NotDirectory`, or the first failure below the directory. A retry is safe.
+    pub fn remove_tree(&self, path: impl AsRef<[u8]>) -> Result<(), BlockingError> {
+        self.wait(async |client| {
+            let found = client.resolve(path, FollowLast::No).await?;
+            if !found.inode.is_directory() {
+                return Err(Refusal::NotDirectory.into());
+            }
+            let top = EntryPath {
+                dir: found.parent,
+                name: found.name.ok_or(Refusal::Locked)?, // the root, or reached by `..`
+                path: Default::default(),
+            };
+            let removal = client.remove_tree(&top, found.inode, |_, error| Err(error));
+            removal.await.map(drop)
+        })
+    }
+
     /// Resolves a path to its inode and attributes.
     ///
     /// # Errors

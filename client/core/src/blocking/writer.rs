@@ -5,12 +5,13 @@ use std::io::{self, Write};
 use eggs_proto::shard::{PublishTarget, Replace};
 use eggs_proto::{AttributeChange, Attributes, InodeId, InodeKind, Name, NewAttributes, Refusal};
 
-use super::client::{BlockingClient, own_attributes};
+use super::client::BlockingClient;
 use super::error::BlockingError;
 use super::process_bound::ProcessBound;
 use crate::client::Client;
 use crate::error::{ClientError, ClosedReason};
 use crate::path::FollowLast;
+use crate::tree::own_attributes;
 use crate::write::{FileWriter, Publication};
 
 /// A writer appends when it has this many bytes.

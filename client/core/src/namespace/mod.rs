@@ -18,11 +18,8 @@ mod statistics;
 mod symlink;
 mod tree;
 mod undelete;
-mod undelete_path;
-mod undelete_tree;
 mod unlink;
 mod versioning;
-mod walk_tree;
 mod xattr;
 
 pub(crate) use extents::ExtentSource;
@@ -36,5 +33,3 @@ pub use rename::RenameEntry;
 pub use snapshots::SnapshotPage;
 pub(crate) use statistics::StatisticsCache;
 pub use statistics::{ClassStatistics, Statistics};
-pub use undelete_tree::{Intent, TreeOptions, Undeleted};
-pub use walk_tree::{TreeEntry, TreeWalk};

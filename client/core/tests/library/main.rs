@@ -25,6 +25,7 @@ mod once;
 mod reports;
 mod requests;
 mod senders;
+mod trees;
 mod undelete;
 mod versions;
 mod writers;

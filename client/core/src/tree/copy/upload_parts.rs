@@ -1,4 +1,4 @@
-//! A large upload in hidden parts. The same command continues it after an interruption.
+//! A large upload in hidden parts. A later upload resumes it after an interruption.
 //!
 //! Each part is a file beside the target. The whole file shares their extents, so no byte is sent
 //! or stored twice.
@@ -8,28 +8,31 @@
 //! **Invariant:** an upload uses a part only if the same user made it from the same, unchanged
 //! source.
 
+use std::ffi::OsStr;
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
 
-use eggs_client::{Client, ClientError, FileReader, FileWriter};
 use eggs_proto::shard::Replace;
 use eggs_proto::{
-    AttributeChange, ContentStamp, InodeId, Name, NewAttributes, PAGE_BYTES, QuotaCharge, Xattr,
-    XattrName,
+    AttributeChange, ContentStamp, InodeId, Name, PAGE_BYTES, QuotaCharge, Xattr, XattrName,
 };
+use rustix::process::geteuid;
 
-use crate::context::attributes;
-use crate::partial_file::{is_partial_name, partial_name};
+use super::partial_file::{is_partial_name, partial_name};
+use super::side::own_attributes;
+use crate::client::Client;
+use crate::error::ClientError;
+use crate::read::FileReader;
+use crate::tree::remove::EntryPath;
+use crate::write::FileWriter;
 
-/// The default size of a part: 50 extents.
-pub(crate) const PART_BYTES: u64 = 1000 << 20;
 /// Larger files have larger parts.
 const PARTS_MAX: u64 = 100;
 const SOURCE: &str = "user.eggsfs.source";
 
 /// The parts of one upload.
-pub(crate) struct UploadParts<'a> {
+pub(super) struct UploadParts<'a> {
     client: &'a Client,
     dir: InodeId,
     /// The beginning of their names.
@@ -37,16 +40,14 @@ pub(crate) struct UploadParts<'a> {
     /// Changes whenever the local file changes.
     source: Xattr,
     /// The size of each part.
-    pub(crate) bytes: u64,
+    pub(super) bytes: u64,
     /// The number of parts. The rest of the file is smaller than a part.
-    pub(crate) count: u64,
+    pub(super) count: u64,
 }
 
 /// Returns true for the name of a part.
-pub(crate) fn is_part(name: &Name) -> bool {
-    let split = str::from_utf8(name.as_bytes())
-        .ok()
-        .and_then(|name| name.rsplit_once('.'));
+pub(super) fn is_part(name: &OsStr) -> bool {
+    let split = name.to_str().and_then(|name| name.rsplit_once('.'));
     split.is_some_and(|(prefix, number)| {
         is_partial_name(prefix.as_bytes()) && number.parse::<u8>().is_ok()
     })
@@ -55,13 +56,13 @@ pub(crate) fn is_part(name: &Name) -> bool {
 impl<'a> UploadParts<'a> {
     /// Plans parts of at least `part_bytes`. Returns `None` for less than two parts, and if a quota
     /// has no room for both the parts and the file.
-    pub(crate) async fn plan(
+    pub(super) async fn plan(
         client: &'a Client,
-        (dir, name): (InodeId, &Name),
+        target: &EntryPath,
         source: &Metadata,
         part_bytes: u64,
     ) -> Option<Self> {
-        let size = source.len();
+        let (dir, name, size) = (target.dir, &target.name, source.len());
         if size.checked_div(part_bytes)? < 2 {
             return None;
         }
@@ -83,7 +84,7 @@ impl<'a> UploadParts<'a> {
         let parts = Self {
             client,
             dir,
-            prefix: partial_name(&[name.as_bytes(), &private().uid.to_le_bytes()].concat()),
+            prefix: partial_name(&[name.as_bytes(), &geteuid().as_raw().to_le_bytes()].concat()),
             source: Xattr {
                 name: XattrName::new(SOURCE).expect("the name is valid"),
                 value: value.into_bytes(),
@@ -100,7 +101,7 @@ impl<'a> UploadParts<'a> {
     }
 
     /// Returns a part that an earlier run has stored.
-    pub(crate) async fn find(&self, number: u64) -> Option<InodeId> {
+    pub(super) async fn find(&self, number: u64) -> Option<InodeId> {
         let part = self
             .client
             .lookup(self.dir, &self.name(number))
@@ -109,13 +110,13 @@ impl<'a> UploadParts<'a> {
             .inode;
         let found = self.client.stat(part).await.ok()?;
         let source = self.client.xattr(part, &self.source.name).await.ok()?;
-        let is_own = found.uid == private().uid && found.mode & 0o077 == 0;
+        let is_own = found.uid == geteuid().as_raw() && found.mode & 0o077 == 0;
         let is_unchanged = found.version == part && found.size == self.bytes;
         (is_own && is_unchanged && source == self.source.value).then_some(part)
     }
 
     /// Reads a part as it was stored.
-    pub(crate) fn reader(&self, part: InodeId) -> Arc<FileReader> {
+    pub(super) fn reader(&self, part: InodeId) -> Arc<FileReader> {
         let content = ContentStamp {
             version: part,
             size: self.bytes,
@@ -124,13 +125,13 @@ impl<'a> UploadParts<'a> {
     }
 
     /// Begins a part.
-    pub(crate) fn create(&self, number: u64) -> FileWriter {
+    pub(super) fn create(&self, number: u64) -> FileWriter {
         let note = self.name(number).to_string();
-        self.client.create(self.dir, private(), &note)
+        self.client.create(self.dir, own_attributes(0o600), &note)
     }
 
     /// Gives a complete part its name.
-    pub(crate) async fn keep(
+    pub(super) async fn keep(
         &self,
         number: u64,
         mut writer: FileWriter,
@@ -141,7 +142,7 @@ impl<'a> UploadParts<'a> {
     }
 
     /// Removes all parts, also those of a larger source. What stays does no harm.
-    pub(crate) async fn remove(&self) {
+    pub(super) async fn remove(&self) {
         for number in 0..PARTS_MAX {
             let removed = self.client.unlink(self.dir, &self.name(number), None).await;
             if removed.is_err_and(|error| number >= self.count || !error.is_not_found()) {
@@ -149,8 +150,4 @@ impl<'a> UploadParts<'a> {
             }
         }
     }
-}
-
-fn private() -> NewAttributes {
-    attributes(0o600)
 }

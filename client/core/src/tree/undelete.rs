@@ -9,13 +9,13 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::shard::{DirectoryCursor, Replace, Snapshot, SnapshotKey};
-use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, Time};
-use futures::stream::{self, StreamExt as _};
+use eggs_proto::shard::{Replace, Snapshot};
+use eggs_proto::{InodeId, Name, Time};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::history::{is_kept, was_shown};
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::namespace::{is_kept, was_shown};
 
 /// Number of names to restore concurrently.
 const IN_FLIGHT: usize = 32;
@@ -49,52 +49,40 @@ pub struct TreeOptions {
     pub intent: Intent,
 }
 
-/// A directory to restore the content of.
-struct PendingDirectory {
-    dir: InodeId,
-    path: Vec<u8>,
-}
-
 /// What a directory has, and what can be restored into it.
-#[derive(Default)]
 struct DirectoryContent {
     /// The newest version of each free name, ordered by hash and name.
     versions: Vec<Snapshot>,
     /// Existing subdirectories.
-    directories: Vec<(Name, InodeId)>,
+    directories: BTreeMap<Name, InodeId>,
 }
 
 impl Client {
     /// Restores the deleted content of a directory and of everything below it.
     ///
-    /// Calls `tell` with the result of each version. Returns the last error of reading a directory,
-    /// after restoring everything else. Needs many requests; the time-out applies to each of them.
+    /// Calls `report` with the result of each version.
+    ///
+    /// # Errors
+    /// The last error of listing a directory, after everything else was restored. A retry is safe.
     pub async fn undelete_tree(
         &self,
         dir: InodeId,
         options: TreeOptions,
-        mut tell: impl FnMut(Undeleted),
+        mut report: impl FnMut(Undeleted),
     ) -> Result<(), ClientError> {
-        let path = Vec::new();
-        let mut todo = vec![PendingDirectory { dir, path }];
+        let mut todo = vec![(dir, Vec::new())];
         let mut failed = Ok(());
-        while let Some(PendingDirectory { dir, path }) = todo.pop() {
-            let inside = match self.inside(dir, options.deleted_after).await {
+        while let Some((dir, path)) = todo.pop() {
+            let inside = match self.find_restorable(dir, options.deleted_after).await {
                 Ok(inside) => inside,
                 Err(error) => {
                     failed = Err(error);
                     continue;
                 }
             };
-            todo.extend(
-                inside
-                    .directories
-                    .into_iter()
-                    .map(|(name, dir)| PendingDirectory {
-                        dir,
-                        path: join(&path, &name),
-                    }),
-            );
+            for (name, dir) in inside.directories {
+                todo.push((dir, join(&path, &name)));
+            }
             let each = inside.versions.into_iter().map(|version| async {
                 let outcome = match options.intent {
                     Intent::Plan => Ok(()),
@@ -109,10 +97,9 @@ impl Client {
             while let Some((version, outcome)) = done.next().await {
                 let path = join(&path, &version.key.name);
                 if outcome.is_ok() && version.inode.is_directory() {
-                    let (dir, path) = (version.inode, path.clone());
-                    todo.push(PendingDirectory { dir, path });
+                    todo.push((version.inode, path.clone()));
                 }
-                tell(Undeleted {
+                report(Undeleted {
                     path,
                     version,
                     outcome,
@@ -122,50 +109,40 @@ impl Client {
         failed
     }
 
-    async fn inside(
+    async fn find_restorable(
         &self,
         dir: InodeId,
         since: Option<Time>,
     ) -> Result<DirectoryContent, ClientError> {
-        let mut inside = DirectoryContent::default();
-        let mut names: BTreeMap<Name, InodeId> = BTreeMap::new();
-        let mut after: Option<DirectoryCursor> = None;
-        loop {
-            let page = self.list(dir, after, LIST_ENTRIES_MAX).await?;
-            after = page.cursor();
-            let entries = page.entries.into_iter();
-            names.extend(entries.map(|entry| (entry.name, entry.dentry.inode)));
-            if !page.more || after.is_none() {
-                break;
+        let entries = self.stream_entries(dir);
+        let names = entries.map_ok(|entry| (entry.name, entry.dentry.inode));
+        let mut names: BTreeMap<Name, InodeId> = names.try_collect().await?;
+        let (mut versions, mut old) = (Vec::new(), self.stream_old_versions(dir));
+        while let Some(version) = old.try_next().await? {
+            let is_wanted = Some(version.removed) >= since && was_shown(&version);
+            if is_wanted && !names.contains_key(&version.key.name) {
+                push_if_newest(&mut versions, version);
             }
         }
-        let mut after: Option<SnapshotKey> = None;
-        loop {
-            let page = self.snapshots(dir, after, LIST_ENTRIES_MAX).await?;
-            after = page.snapshots.last().map(|last| last.key.clone());
-            for version in page.snapshots {
-                let wanted = since.is_none_or(|since| version.removed >= since);
-                let wanted = wanted && was_shown(&version);
-                if !wanted || !is_kept(&version) || names.contains_key(&version.key.name) {
-                    continue;
-                }
-                match inside.versions.last_mut() {
-                    // Versions of one name are adjacent.
-                    Some(other) if other.key.name == version.key.name => {
-                        if version.removed >= other.removed {
-                            *other = version;
-                        }
-                    }
-                    Some(_) | None => inside.versions.push(version),
-                }
-            }
-            if !page.more || after.is_none() {
-                break;
-            }
-        }
-        let directories = names.into_iter().filter(|(_, inode)| inode.is_directory());
-        inside.directories = directories.collect();
-        Ok(inside)
+        names.retain(|_, inode| inode.is_directory());
+        Ok(DirectoryContent {
+            versions,
+            directories: names,
+        })
+    }
+}
+
+/// Collects the newest restorable version of each name. The versions must arrive in the order of
+/// [`Client::stream_old_versions`], in which those of one name are adjacent.
+pub fn push_if_newest(newest: &mut Vec<Snapshot>, version: Snapshot) {
+    match newest
+        .last_mut()
+        .filter(|last| last.key.name == version.key.name)
+    {
+        _ if !is_kept(&version) => {}
+        Some(last) if version.removed >= last.removed => *last = version,
+        Some(_) => {}
+        None => newest.push(version),
     }
 }
 

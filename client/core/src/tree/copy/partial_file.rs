@@ -1,4 +1,4 @@
-//! A download under a hidden name. The same command continues it after an interruption.
+//! A download under a hidden name. A later download resumes it after an interruption.
 //!
 //! **Invariant:** only its owner can read it, and only one process writes it.
 //!
@@ -13,7 +13,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use eggs_proto::{Attributes, Checksum};
-use rustix::fs::{Mode, OFlags, XattrFlags, fgetxattr, fremovexattr, fsetxattr};
+use rustix::fs::{
+    FlockOperation, Mode, OFlags, XattrFlags, fgetxattr, flock, fremovexattr, fsetxattr,
+};
 
 const PREFIX: &str = ".eggscli-";
 const CHECKPOINT: &str = "user.eggsfs.checkpoint";
@@ -21,7 +23,7 @@ const CHECKPOINT: &str = "user.eggsfs.checkpoint";
 const CHECKPOINT_BYTES: u64 = if cfg!(test) { 4 } else { 256 << 20 };
 
 /// The file. Dropping it removes it, unless it has a checkpoint.
-pub(crate) struct PartialFile {
+pub(super) struct PartialFile {
     file: File,
     path: PathBuf,
     source: Attributes,
@@ -32,12 +34,12 @@ pub(crate) struct PartialFile {
 }
 
 /// The hidden name for a target. It is a hash, because the target's may have the maximum length.
-pub(crate) fn partial_name(name: &[u8]) -> String {
+pub(super) fn partial_name(name: &[u8]) -> String {
     format!("{PREFIX}{:016x}", Checksum::of_block(name).0)
 }
 
 /// Returns true for what [`partial_name`] returns.
-pub(crate) fn is_partial_name(name: &[u8]) -> bool {
+pub(super) fn is_partial_name(name: &[u8]) -> bool {
     name.strip_prefix(PREFIX.as_bytes())
         .is_some_and(|hash| hash.len() == 16)
 }
@@ -49,7 +51,7 @@ fn check_target(target: &Path) -> io::Result<()> {
         .is_some_and(|name| is_partial_name(name.as_bytes()))
     {
         return Err(io::Error::other(
-            "this name is for unfinished downloads; remove or rename the source",
+            "this name is reserved for unfinished downloads; remove or rename the source",
         ));
     }
     Ok(())
@@ -57,7 +59,7 @@ fn check_target(target: &Path) -> io::Result<()> {
 
 impl PartialFile {
     /// Continues the download of this source beside `target`, or begins it.
-    pub(crate) fn open(target: &Path, source: &Attributes) -> io::Result<Self> {
+    pub(super) fn open(target: &Path, source: &Attributes) -> io::Result<Self> {
         check_target(target)?;
         let mut path = target.with_file_name(partial_name(
             target.file_name().unwrap_or_default().as_bytes(),
@@ -67,12 +69,13 @@ impl PartialFile {
             Ok(new) => Some(new),
             Err(_) => open_private(&path, OFlags::empty()).ok().filter(is_private),
         };
-        let own = own.filter(|file| file.try_lock().is_ok() && has_name(file, &path));
+        let lock = FlockOperation::NonBlockingLockExclusive;
+        let own = own.filter(|file| flock(file, lock).is_ok() && has_name(file, &path));
         let can_continue = own.is_some();
         let file = match own {
             Some(file) => file,
             None => {
-                path.set_extension(getrandom::u64().map_err(io::Error::other)?.to_string());
+                path.set_extension(rand::random::<u64>().to_string());
                 open_private(&path, OFlags::EXCL)?
             }
         };
@@ -98,7 +101,7 @@ impl PartialFile {
     }
 
     /// The bytes that it has.
-    pub(crate) const fn written(&self) -> u64 {
+    pub(super) const fn written(&self) -> u64 {
         self.written
     }
 
@@ -110,14 +113,14 @@ impl PartialFile {
     fn checkpoint(&self) -> Option<u64> {
         let mut text = [0; 128];
         let len = fgetxattr(&self.file, CHECKPOINT, &mut text).ok()?;
-        str::from_utf8(&text[..len])
+        std::str::from_utf8(&text[..len])
             .ok()?
             .strip_prefix(&self.source_id())?
             .parse()
             .ok()
     }
 
-    pub(crate) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub(super) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         // A full disk needs the space more than the next run needs the bytes.
         let was_kept = std::mem::take(&mut self.is_kept);
         self.file.write_all_at(bytes, self.written)?;
@@ -135,7 +138,7 @@ impl PartialFile {
     }
 
     /// Gives it the mode and time of the source, and its final name.
-    pub(crate) fn finish(mut self, target: &Path) -> io::Result<()> {
+    pub(super) fn finish(mut self, target: &Path) -> io::Result<()> {
         let nanos = self.source.mtime.0;
         let span = Duration::from_nanos(nanos.unsigned_abs());
         let modified = if nanos < 0 {
@@ -154,7 +157,7 @@ impl PartialFile {
         if !has_name(&self.file, &self.path) {
             self.is_kept = true;
             return Err(io::Error::other(
-                "another program took its temporary file away",
+                "another program removed or replaced the temporary file of the download",
             ));
         }
         fs::rename(&self.path, target)?;
@@ -193,7 +196,7 @@ fn has_name(file: &File, path: &Path) -> bool {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+pub(super) mod tests {
     use eggs_proto::{FileTime, InodeId, InodeKind, ShardId};
 
     use super::*;

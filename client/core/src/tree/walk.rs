@@ -82,7 +82,9 @@ impl Client {
 impl TreeWalk {
     /// Returns the next entry, or `None` at the end.
     ///
-    /// After an error or a dropped future, the next call continues at the same entry.
+    /// # Errors
+    /// Those of [`Client::list`]. After an error or a dropped future, the next call continues at
+    /// the same entry.
     pub async fn next(&mut self) -> Result<Option<TreeEntry>, ClientError> {
         while let Some(level) = self.levels.last_mut() {
             if let Some(entry) = level.page.pop_front() {

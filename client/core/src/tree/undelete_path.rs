@@ -17,10 +17,13 @@ use crate::write::FileWriter;
 
 impl Client {
     /// Restores a version from [`Client::path_history`] under `name` at the end of its path, with
-    /// the directories on the way. Returns the inode that the name stands for.
+    /// the directories on the way. Returns the inode that the name refers to.
     ///
     /// If another directory has a name on the way, the result is a copy, and the old version stays.
-    /// For the version of a directory, that fails with `Exists`.
+    ///
+    /// # Errors
+    /// Those of [`Client::undelete`]. `Exists` also if a directory would have to be copied, and
+    /// `NotDirectory` if a file has a name on the way. A retry may replace a copy by another copy.
     pub async fn undelete_path(
         &self,
         place: &PathVersions,

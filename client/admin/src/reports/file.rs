@@ -1,0 +1,209 @@
+//! All metadata of one path: attributes, extents, the disks of the blocks, and policies.
+
+use std::fmt::{self, Display};
+
+use eggs_client::{Client, ClientError, Resolved};
+use eggs_proto::{
+    BlockServiceId, BlockState, ClusterMap, Extent, ExtentBlock, ExtentBody, InodeKind,
+};
+use serde::Serialize;
+
+use super::listing::InodeReport;
+use super::policy::PolicyReport;
+use crate::format::disk::show_state;
+use crate::format::size::show_size;
+use crate::format::table::TextTable;
+
+/// The result of `eggscli stat`.
+#[derive(Serialize)]
+pub struct FileReport {
+    path: String,
+    #[serde(flatten)]
+    inode: InodeReport,
+    shard: u8,
+    parent: String,
+    /// The number of old versions in a directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    snapshots: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    extents: Option<Vec<ExtentReport>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    policies: Option<PolicyReport>,
+}
+
+#[derive(Serialize)]
+struct ExtentReport {
+    offset: u64,
+    size: u64,
+    #[serde(flatten)]
+    storage: ExtentStorage,
+}
+
+#[derive(Serialize)]
+#[serde(tag = "kept", rename_all = "snake_case")]
+enum ExtentStorage {
+    Inline,
+    Hole,
+    Blocks(BlockLayout),
+}
+
+#[derive(Serialize)]
+struct BlockLayout {
+    class: String,
+    /// True while some blocks are still on disks of another class.
+    #[serde(skip)]
+    is_moving: bool,
+    scheme: String,
+    stripes: u64,
+    cell_bytes: u64,
+    block_bytes: u64,
+    blocks: Vec<BlockReport>,
+}
+
+#[derive(Serialize)]
+struct BlockReport {
+    block: String,
+    state: &'static str,
+    #[serde(flatten)]
+    disk: DiskLocation,
+}
+
+/// A disk that holds blocks.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub struct DiskLocation {
+    service: String,
+    node: String,
+    failure_domain: String,
+    /// The state of the disk; `unknown` if the cluster map lacks it.
+    pub service_state: &'static str,
+}
+
+impl DiskLocation {
+    /// Looks a disk up in the cluster map.
+    pub fn new(service: BlockServiceId, map: &ClusterMap) -> Self {
+        let info = map.service(service);
+        Self {
+            service: service.to_string(),
+            node: info.map_or("?".into(), |info| info.node.to_string()),
+            failure_domain: info.map_or("?".into(), |info| info.domain.to_string()),
+            service_state: info.map_or("unknown", |info| show_state(info.state)),
+        }
+    }
+}
+
+impl FileReport {
+    /// Describes the inode that `path` has resolved to.
+    pub async fn fetch(client: &Client, path: &str, found: &Resolved) -> Result<Self, ClientError> {
+        let (mut snapshots, mut extents, mut policies) = (None, None, None);
+        match found.inode.kind() {
+            InodeKind::File => {
+                let (all, map) = (client.extents(found.inode).await?, client.map());
+                extents = Some(all.iter().map(|one| ExtentReport::new(one, &map)).collect());
+                policies = Some(PolicyReport::fetch(client, found.parent).await?);
+            }
+            InodeKind::Directory => {
+                snapshots = Some(client.directory(found.inode).await?.snapshots);
+                policies = Some(PolicyReport::fetch(client, found.inode).await?);
+            }
+            InodeKind::Symlink => {}
+        }
+        Ok(Self {
+            path: path.to_owned(),
+            inode: InodeReport::fetch(client, found.attributes).await?,
+            shard: found.inode.shard().0,
+            parent: found.parent.to_string(),
+            snapshots,
+            extents,
+            policies,
+        })
+    }
+}
+
+impl ExtentReport {
+    fn new(extent: &Extent, map: &ClusterMap) -> Self {
+        let describe = |block: &ExtentBlock| BlockReport {
+            block: block.block.to_string(),
+            state: match block.state {
+                BlockState::Pending => "pending",
+                BlockState::Stored => "stored",
+                BlockState::Missing => "missing",
+                BlockState::Damaged => "damaged",
+            },
+            disk: DiskLocation::new(block.service, map),
+        };
+        let storage = match &extent.body {
+            ExtentBody::Inline(_) => ExtentStorage::Inline,
+            ExtentBody::Hole => ExtentStorage::Hole,
+            ExtentBody::Blocks {
+                class,
+                layout,
+                blocks,
+            } => ExtentStorage::Blocks(BlockLayout {
+                class: class.to_string(),
+                is_moving: blocks
+                    .iter()
+                    .filter_map(|block| map.service(block.whereabouts()))
+                    .any(|disk| disk.class != *class),
+                scheme: layout.scheme.to_string(),
+                stripes: layout.stripes.into(),
+                cell_bytes: layout.cell_bytes.into(),
+                block_bytes: layout.block_bytes(),
+                blocks: blocks.iter().map(describe).collect(),
+            }),
+        };
+        Self {
+            offset: extent.offset,
+            size: extent.size,
+            storage,
+        }
+    }
+}
+
+impl Display for FileReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut facts = TextTable::new("|");
+        facts.add_row(&[&"path", &self.path]);
+        self.inode.add_facts(&mut facts);
+        if let Some(snapshots) = self.snapshots {
+            facts.add_row(&[&"parent", &self.parent]);
+            facts.add_row(&[&"snapshots", &snapshots]);
+        }
+        facts.fmt(f)?;
+        for extent in self.extents.iter().flatten() {
+            let ExtentReport { offset, size, .. } = extent;
+            write!(f, "extent {offset}..{}  ", offset + size)?;
+            match &extent.storage {
+                ExtentStorage::Inline => writeln!(f, "inline, {size} bytes in the metadata")?,
+                ExtentStorage::Hole => writeln!(f, "hole")?,
+                ExtentStorage::Blocks(layout) => layout.fmt(f)?,
+            }
+        }
+        if let Some(policies) = &self.policies {
+            writeln!(f, "policies")?;
+            for line in policies.to_string().lines() {
+                writeln!(f, "  {line}")?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Display for BlockLayout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let on = if self.is_moving { "moving to" } else { "on" };
+        let cell = show_size(self.cell_bytes);
+        write!(f, "{} {on} {}, ", self.scheme, self.class)?;
+        writeln!(f, "{} stripes of cells of {cell}", self.stripes)?;
+        // The empty first column indents the table.
+        let mut table = TextTable::new("|>|||||");
+        for (at, BlockReport { block, state, disk }) in self.blocks.iter().enumerate() {
+            let id = format!("service {}", disk.service);
+            let host = format!("{} {}", disk.node, disk.failure_domain);
+            match *state {
+                "missing" => table.add_row(&[&"", &at, block, state]),
+                _ => table.add_row(&[&"", &at, block, state, &id, &host, &disk.service_state]),
+            }
+        }
+        table.fmt(f)
+    }
+}

@@ -1,0 +1,88 @@
+//! Errors that name the entry of a tree at which an operation failed.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use crate::error::ClientError;
+
+/// A failed operation on a local path or on a path in the cluster.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {action} {}: {cause}", path.display())]
+pub struct PathError {
+    /// The attempted operation, such as "read".
+    pub action: &'static str,
+    /// The affected path.
+    pub path: PathBuf,
+    /// Why the operation failed.
+    pub cause: PathCause,
+}
+
+/// The cause of a [`PathError`].
+#[derive(Debug, thiserror::Error)]
+pub enum PathCause {
+    /// A request to the cluster failed.
+    #[error(transparent)]
+    Cluster(#[from] ClientError),
+    /// A local system call failed.
+    #[error(transparent)]
+    Local(#[from] io::Error),
+    /// Only files, directories and symlinks can be copied.
+    #[error("it is a pipe, a socket or a device")]
+    SpecialFile,
+}
+
+impl PathCause {
+    /// Names the failed operation and its path.
+    pub fn at_path(self, action: &'static str, path: impl AsRef<Path>) -> PathError {
+        PathError {
+            action,
+            path: path.as_ref().to_owned(),
+            cause: self,
+        }
+    }
+}
+
+impl PathError {
+    pub(super) fn is_not_found(&self) -> bool {
+        match &self.cause {
+            PathCause::Cluster(error) => error.is_not_found(),
+            PathCause::Local(error) => error.kind() == io::ErrorKind::NotFound,
+            PathCause::SpecialFile => false,
+        }
+    }
+}
+
+pub(super) type PathResult<T> = Result<T, PathError>;
+
+/// Adds a path to the error of a request or of a system call.
+pub trait PathContext<T> {
+    /// Names the failed operation.
+    ///
+    /// # Errors
+    /// The original error, which now reads "cannot `action` `path`: ...".
+    fn with_path(self, action: &'static str, path: impl AsRef<Path>) -> PathResult<T>;
+}
+
+impl<T, E: Into<PathCause>> PathContext<T> for Result<T, E> {
+    fn with_path(self, action: &'static str, path: impl AsRef<Path>) -> PathResult<T> {
+        self.map_err(|error| error.into().at_path(action, path))
+    }
+}
+
+/// For requests about an entry that another client may have removed.
+pub trait OptionalResult<T> {
+    /// Turns `NotFound` into `None`.
+    ///
+    /// # Errors
+    /// Any other error of the request.
+    fn if_found(self) -> Result<Option<T>, ClientError>;
+}
+
+impl<T> OptionalResult<T> for Result<T, ClientError> {
+    fn if_found(self) -> Result<Option<T>, ClientError> {
+        match self {
+            Err(error) if error.is_not_found() => Ok(None),
+            found => found.map(Some),
+        }
+    }
+}
