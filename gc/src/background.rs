@@ -151,9 +151,6 @@ pub(crate) async fn ageing_loop(client: &Client, args: &Args, work: &WorkControl
     let mut memory = AgeingMemory::default();
     loop {
         wait_to_move(args, work).await;
-        if !client.map().level.permits(&Feature::AGEING) {
-            continue;
-        }
         let file = PositionFile::new(&args.dir, "ageing");
         let searched =
             Box::pin(AgeingRound::new(client, &healer, work).run(&file, &mut memory)).await;

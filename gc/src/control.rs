@@ -154,7 +154,6 @@ impl WorkControls {
             };
             match client.registry(request).await {
                 Ok(all) => self.obey(&all),
-                Err(ClientError::Refused(Refusal::Unsupported)) => self.obey(&[]), // an older registry
                 Err(error) => tracing::debug!(%error, "the progress was not reported"),
             }
             self.rank(&progress[WorkKind::Repair as usize].1);

@@ -303,8 +303,7 @@ void eggs_put_scrap(struct eggs_writer *w, const struct eggs_transient *transien
 
 void eggs_put_directory(struct eggs_writer *w, u64 dir)
 {
-	/* Level 2 has the policy `edit`. */
-	EGGS_PUT(w, shard_query, directory_at_level, .dir = dir, .level = 2);
+	EGGS_PUT(w, shard_query, directory, .dir = dir);
 }
 
 void eggs_put_write(struct eggs_writer *w, const struct eggs_placed *placed)

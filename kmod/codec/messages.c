@@ -12,18 +12,24 @@ void eggs_put_map(struct eggs_writer *w)
 void eggs_put_shard_head(struct eggs_writer *w, u8 shard, const struct wire_request_id *id,
 			 const struct wire_file_place *place)
 {
-	struct wire_shard_call call = { .shard = shard, .request.kind = wire_shard_request_is_query };
+	struct wire_option_file_place *sent_place;
+	struct wire_shard_call call;
 
-	if (id && place) {
-		call.request.kind = wire_shard_request_is_change_placed;
-		call.request.change_placed.place = *place;
-		call.request.change_placed.id = *id;
-	} else if (id) {
+	/* An initializer would clear only one member of the union. */
+	memset(&call, 0, sizeof(call));
+	call.shard = shard;
+	if (id) {
 		call.request.kind = wire_shard_request_is_change;
 		call.request.change.id = *id;
-	} else if (place) {
-		call.request.kind = wire_shard_request_is_query_placed;
-		call.request.query_placed.place = *place;
+		sent_place = &call.request.change.place;
+	} else {
+		call.request.kind = wire_shard_request_is_query;
+		call.request.query.route.kind = wire_query_route_is_leader;
+		sent_place = &call.request.query.place;
+	}
+	if (place) {
+		sent_place->is_some = true;
+		sent_place->value = *place;
 	}
 	wire_put_shard_call(w, &call);
 }
@@ -79,8 +85,8 @@ void eggs_put_read(struct eggs_writer *w, u64 service, u64 block, u32 page, u32 
 
 void eggs_put_read_known(struct eggs_writer *w, const struct eggs_block *block, u32 page, u32 pages)
 {
-	EGGS_PUT(w, block_request, read_known, .service = block->service, .block = block->block,
-		 .checksum = block->checksum, .page = page, .pages = pages);
+	EGGS_PUT(w, block_request, read, .service = block->service, .block = block->block,
+		 .checksum = { true, block->checksum }, .page = page, .pages = pages);
 }
 
 /* Of most errors the module needs only the kind. So it also understands those of newer servers. */

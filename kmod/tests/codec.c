@@ -89,9 +89,11 @@ static void questions(void)
 	ASK("ShardQuery.GetXattr", eggs_put_getxattr(&w, FILE_INODE, "u.x", 3));
 	ASK("ShardQuery.ListXattrs", eggs_put_listxattrs(&w, FILE_INODE));
 	ASK("ShardQuery.Extents", eggs_put_extents(&w, FILE_INODE, 2, 1, 4, FILE_INODE));
-	ASK("ShardQuery.DirectoryAtLevel", eggs_put_directory(&w, DIR));
-	ASK("BlockRequest.Read", eggs_put_read(&w, 9, 10, 1, 2));
-	ASK("BlockRequest.ReadKnown", eggs_put_read_known(&w, &block, 1, 2));
+	ASK("ShardQuery.Directory", eggs_put_directory(&w, DIR));
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_read(&w, 9, 10, 1, 2);
+	check(w.len == 6 && !memcmp(bytes, "\1\11\12\1\2\0", 6), "a read without a checksum");
+	ASK("BlockRequest.Read", eggs_put_read_known(&w, &block, 1, 2));
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_map(&w);
 	check(w.len == 4 && !memcmp(bytes, "\0\0\0\0", 4), "RegistryRequest.GetMap");
@@ -146,13 +148,16 @@ static void changes_of_names(void)
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_shard_head(&w, 1, &(struct wire_request_id){ 6, 7 }, NULL);
 	golden("ShardRequest.Change", 0, expected);
-	check(w.len == 4 && bytes[0] == 1 && !memcmp(bytes + 1, expected, 3),
+	check(w.len == 6 && bytes[0] == 1 && !memcmp(bytes + 1, expected, 4) && bytes[5] == 0,
 	      "ShardRequest.Change");
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_shard_head(&w, 1, &(struct wire_request_id){ 6, 7 },
 			    &(struct wire_file_place){ wire_file_place_is_writer, .writer = 4 });
-	golden("ShardRequest.ChangePlaced", 0, expected);
-	check(w.len == 6 && !memcmp(bytes + 1, expected, 5), "ShardRequest.ChangePlaced");
+	check(w.len == 8 && !memcmp(bytes + 1, expected, 7), "a change with a place");
+	eggs_writer_init(&w, bytes, sizeof(bytes));
+	eggs_put_shard_head(&w, 1, NULL, NULL);
+	golden("ShardRequest.Query", 0, expected);
+	check(w.len == 4 && !memcmp(bytes + 1, expected, 2) && bytes[3] == 0, "ShardRequest.Query");
 	eggs_writer_init(&w, bytes, sizeof(bytes));
 	eggs_put_transaction_head(&w, 6, 7);
 	eggs_put_remove_directory(&w, &entry);

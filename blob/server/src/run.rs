@@ -96,8 +96,6 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
     registry.keep_credentials();
     let cluster = registry.clone();
     service.admit_restricted(move |identity| (cluster.admit(identity), cluster.limits(identity)));
-    let cluster = registry.clone();
-    service.follow_level(move || cluster.map().level);
     let (cluster, stopped) = (registry.clone(), stop.clone());
     tokio::spawn(async move { cluster.keep_fresh(stopped).await });
     let reporting = report_activity(registry.clone(), member.node, meter, stop.clone());

@@ -13,7 +13,7 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::{
     AdmissionVerdict, BlockId, BlockServiceId, CallError, CallResult, Checksum, ClientIdentity,
-    Feature, FeatureLevel, MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
+    MessageKind, PAYLOAD_BYTES_MAX, Refusal, decode_request, encode,
 };
 use eggs_rpc::{Answer, Bulk, Handler, Peer, Request, clock};
 use eggs_trace::name_request;
@@ -68,8 +68,6 @@ pub struct BlockService {
     turn: AtomicUsize,
     /// Decides which restricted clients may connect.
     admission: OnceLock<AdmissionRule>,
-    /// Tells the feature level of the cluster.
-    level: OnceLock<Box<dyn Fn() -> FeatureLevel + Send + Sync>>,
     /// Checksums of blocks that restricted clients read.
     pub(crate) checksums: ExpiringMap<(BlockServiceId, BlockId), Checksum>,
     pub(crate) audit: AuditLog,
@@ -99,7 +97,6 @@ impl BlockService {
             metrics,
             turn: AtomicUsize::default(),
             admission: OnceLock::new(),
-            level: OnceLock::new(),
             checksums: ExpiringMap::default(),
             audit: AuditLog::default(),
         }
@@ -112,11 +109,6 @@ impl BlockService {
         rule: impl Fn(&ClientIdentity) -> (AdmissionVerdict, RateLimits) + Send + Sync + 'static,
     ) {
         let _ = self.admission.set(Box::new(rule)); // the first one stays
-    }
-
-    /// Uses the formats that the cluster's feature level permits, instead of the first ones.
-    pub fn follow_level(&self, level: impl Fn() -> FeatureLevel + Send + Sync + 'static) {
-        let _ = self.level.set(Box::new(level)); // the first one stays
     }
 
     async fn answer(
@@ -176,21 +168,7 @@ impl BlockService {
                 block,
                 page,
                 pages,
-            } => {
-                let wanted = PageRequest {
-                    service,
-                    block,
-                    page,
-                    pages,
-                };
-                return self.read(peer, wanted, deadline).await;
-            }
-            BlockRequest::ReadKnown {
-                service,
-                block,
                 checksum,
-                page,
-                pages,
             } => {
                 let wanted = PageRequest {
                     service,
@@ -198,7 +176,10 @@ impl BlockService {
                     page,
                     pages,
                 };
-                return self.read_known(peer, wanted, checksum, deadline).await;
+                return match checksum {
+                    Some(checksum) => self.read_known(peer, wanted, checksum, deadline).await,
+                    None => self.read(peer, wanted, deadline).await,
+                };
             }
             BlockRequest::Erase {
                 facts,
@@ -287,12 +268,9 @@ impl BlockService {
             .then(|| (self.repair_writing).try_take(service, bytes.min(REPAIR_WRITING_BYTES_MAX)))
             .transpose()?;
         let date = clock::date_for_certificate(order.expiry, deadline).await;
-        let level = self.level.get().map(|level| level()).unwrap_or_default();
         let run = move |disk: &Disk| {
             let _held_until_written = (share, of_repair);
-            if level.permits(&Feature::PACKS) {
-                disk.allow_packs();
-            }
+            disk.allow_packs();
             disk.write(&order, &payload, date)
         };
         let served = self.disks.get(service).ok_or(BlockRefusal::WrongService)?;
@@ -360,7 +338,7 @@ impl Handler for BlockService {
 const fn kind(message: &BlockRequest) -> &'static str {
     match message {
         BlockRequest::Write { .. } => "write",
-        BlockRequest::Read { .. } | BlockRequest::ReadKnown { .. } => "read",
+        BlockRequest::Read { .. } => "read",
         BlockRequest::Erase { .. } => "erase",
         BlockRequest::Check { .. } => "check",
         BlockRequest::List { .. } => "list",

@@ -68,6 +68,7 @@ impl DataPlan<'_> {
                 block: block.block,
                 page,
                 pages: PAGES.min(pages - page),
+                checksum: None,
             };
             let answer = self
                 .client

@@ -18,9 +18,9 @@ use eggs_proto::shard::{
     AddHole, AddInline, CertifyExtent, CommitContent, ContentChange, CreateFile, CreateTransient,
     CreateWithExtent, DestroyTransient, DraftFate, DraftTerms, EndDraft, KeepAlive, KeepOld,
     LastContent, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, NewContent, NewDentry,
-    NewExtent, NewTransient, Publish, PublishTarget, ReleaseAction, ReleaseDentry, RenameDentry,
-    RenewDraft, Replace, SaveDraft, ScrapTransient, SetLocks, SetPolicy, ShardChange as C,
-    ShardQuery as Q, ShardReply, ShardRequest, StartedFile, UnlinkFile,
+    NewExtent, NewTransient, Publish, PublishTarget, QueryRoute, ReleaseAction, ReleaseDentry,
+    RenameDentry, RenewDraft, Replace, SaveDraft, ScrapTransient, SetLocks, SetPolicy,
+    ShardChange as C, ShardQuery as Q, ShardReply, ShardRequest, StartedFile, UnlinkFile,
 };
 use eggs_proto::{
     BlockFacts, BlockId, BlockServiceId, Checksum, ContentStamp, Direction, ExtentLayout,
@@ -370,7 +370,10 @@ fn queries() -> Vec<u8> {
         },
     ];
     for query in queries {
-        let asked = session.ask(PeerRole::Server, ShardRequest::Query(query));
+        let asked = session.ask(
+            PeerRole::Server,
+            ShardRequest::query(QueryRoute::Leader, query),
+        );
         asked.expect("it is fine");
     }
     session.into_input()
@@ -498,6 +501,7 @@ fn block() -> Vec<Vec<u8>> {
             block,
             page: 0,
             pages: 1,
+            checksum: None,
         },
         BlockRequest::Erase {
             facts,

@@ -21,7 +21,6 @@ pub fn block(bytes: &[u8]) {
         }) => unsigned(&facts, Statement::MayErase(write_expiry), certificate),
         Some(
             BlockRequest::Read { .. }
-            | BlockRequest::ReadKnown { .. }
             | BlockRequest::Check { .. }
             | BlockRequest::List { .. }
             | BlockRequest::Locate { .. }

@@ -57,10 +57,7 @@ fn answer(
     request: ShardRequest,
 ) -> Result<ShardReply, Refusal> {
     let (id, change) = match request {
-        ShardRequest::Query(query)
-        | ShardRequest::QueryAny(query)
-        | ShardRequest::QueryLent { query, .. }
-        | ShardRequest::QueryPlaced { query, .. } => {
+        ShardRequest::Query { query, .. } => {
             let context = QueryContext {
                 keys: &|_| Some(key()),
                 origin,
@@ -73,18 +70,8 @@ fn answer(
         ShardRequest::Change {
             change: ShardChange::Repair(ShardRepair::Owners { .. }),
             ..
-        }
-        | ShardRequest::ChangeFor {
-            change: ShardChange::Repair(ShardRepair::Owners { .. }),
-            ..
-        }
-        | ShardRequest::ChangePlaced {
-            change: ShardChange::Repair(ShardRepair::Owners { .. }),
-            ..
         } => return Err(Refusal::Unsupported),
-        ShardRequest::Change { id, change }
-        | ShardRequest::ChangeFor { id, change, .. }
-        | ShardRequest::ChangePlaced { id, change, .. } => (id, change),
+        ShardRequest::Change { id, change, .. } => (id, change),
         ShardRequest::Lease(_) => return Ok(ShardReply::Leased(None)),
         ShardRequest::AwaitRecall(_) => return Ok(ShardReply::Recall(None)),
     };
@@ -160,7 +147,7 @@ impl Session {
             client: 1,
             sequence: self.sequence,
         };
-        self.ask(origin, ShardRequest::Change { id, change })
+        self.ask(origin, ShardRequest::change(id, change))
     }
 
     /// Asks.

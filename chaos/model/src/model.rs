@@ -326,9 +326,7 @@ impl Model {
 
     /// Sets a policy.
     pub fn set_policy(&mut self, dir: InodeId, policy: Policy) -> Result<(), Refusal> {
-        policy
-            .validate()
-            .map_err(|bad| Refusal::BadPolicy(bad.into()))?;
+        policy.validate().map_err(Refusal::BadPolicy)?;
         self.policies_of(dir)?.insert(policy.kind(), policy);
         Ok(())
     }

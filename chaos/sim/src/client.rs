@@ -12,7 +12,7 @@ use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::{RegistryCall, RegistryReply, SetServiceState, TypedRequest as _};
 use eggs_proto::shard::{
-    PlacedBlock, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
+    PlacedBlock, QueryRoute, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{
     BlockServiceId, CallError, GroupId, MacTag, NodeId, Refusal, RequestId, ServiceState, ShardId,
@@ -152,10 +152,7 @@ impl Client {
         let mut pause_us = PAUSE_US_MIN;
         loop {
             let id = self.next_id();
-            let request = ShardRequest::Change {
-                id,
-                change: change.clone(),
-            };
+            let request = ShardRequest::change(id, change.clone());
             let answer = self.ask_shard(shard, request, deadline_us).await?;
             self.sim
                 .with(|world| world.told_of_change(shard, id, &answer));
@@ -179,7 +176,7 @@ impl Client {
     ) -> Outcome<ShardReply> {
         let mut pause_us = PAUSE_US_MIN;
         loop {
-            let request = ShardRequest::Query(query.clone());
+            let request = ShardRequest::query(QueryRoute::Leader, query.clone());
             let answer = self.ask_shard(shard, request, deadline_us).await?;
             match decided(answer) {
                 Err(Failure::Refused(Refusal::Locked)) => {

@@ -93,7 +93,6 @@ impl Disk {
             },
             BlockRequest::StoreForwards { .. } => Ok(BlockReply::Noted),
             BlockRequest::Read { .. }
-            | BlockRequest::ReadKnown { .. }
             | BlockRequest::List { .. }
             | BlockRequest::Locate { .. }
             | BlockRequest::Describe { .. }

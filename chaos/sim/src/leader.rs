@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, MemoryStore};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{LeaseRequest, ShardCall, ShardChange, ShardReply, ShardRequest};
+use eggs_proto::shard::{
+    LeaseRequest, QueryRoute, ShardCall, ShardChange, ShardReply, ShardRequest,
+};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, ShardId};
 use eggs_proto::{Time, encode};
 use eggs_shard::ShardCommand;
@@ -67,9 +69,11 @@ impl World {
         let (to, shard) = (arrived.to, arrived.call.shard);
         self.check_rights(arrived)?;
         let (client, change) = match &arrived.call.request {
-            ShardRequest::Query(query)
-            | ShardRequest::QueryAny(query)
-            | ShardRequest::QueryPlaced { query, .. } => {
+            ShardRequest::Query {
+                route: QueryRoute::LoanHolder(_),
+                ..
+            } => return Err(CallError::Malformed),
+            ShardRequest::Query { query, .. } => {
                 let answer = self.shard_query(to, shard, query, arrived.origin)?;
                 let (origin, reply) = (arrived.origin, answer.as_ref().ok());
                 let pending = self.decide_as_leader((to, shard), |_, _, store| {
@@ -86,17 +90,15 @@ impl World {
                 self.watch_recalled(arrived, query);
                 return Ok(Ok(answer?));
             }
-            ShardRequest::QueryLent { .. } => return Err(CallError::Malformed),
             ShardRequest::Lease(wanted) => return self.lease((to, shard), wanted).map(Ok),
             ShardRequest::AwaitRecall(poll) => {
                 self.require_majority(to, shard)?;
                 let timeout = Duration::from_micros(arrived.deadline_us - self.now_us);
                 return Ok(Err(PendingRequest::poll(*poll, timeout)));
             }
-            ShardRequest::Change { id, change } | ShardRequest::ChangePlaced { id, change, .. } => {
-                (id.client, change)
-            }
-            ShardRequest::ChangeFor { client, change, .. } => (*client, change),
+            ShardRequest::Change {
+                id, client, change, ..
+            } => (client.unwrap_or(id.client), change),
         };
         let elected_us = self.group(GroupId::of_shard(shard)).elected_us;
         let since = self.origin + Duration::from_micros(elected_us);
@@ -156,41 +158,30 @@ impl World {
                 return;
             }
             (Ok(LeaderStep::Recall(recall)), _) => Ok(ShardReply::Recall(recall)),
-            (
-                Ok(LeaderStep::Serve),
-                ShardRequest::Query(query)
-                | ShardRequest::QueryAny(query)
-                | ShardRequest::QueryPlaced { query, .. },
-            ) => self
+            (Ok(LeaderStep::Serve), ShardRequest::Query { query, .. }) => self
                 .shard_query(to, shard, query, arrived.origin)
                 .and_then(|answer| {
                     self.watch_recalled(&arrived, query);
                     Ok(answer?)
                 }),
-            (
-                Ok(LeaderStep::Serve),
-                ShardRequest::Change { id, change }
-                | ShardRequest::ChangeFor { id, change, .. }
-                | ShardRequest::ChangePlaced { id, change, .. },
-            ) => match self.command(to, shard, change, arrived.origin) {
-                Ok(body) => {
-                    if let Some(leader) = self.leader_memory(at) {
-                        leader.proposed.push((arrived.caller, pending));
+            (Ok(LeaderStep::Serve), ShardRequest::Change { id, change, .. }) => {
+                match self.command(to, shard, change, arrived.origin) {
+                    Ok(body) => {
+                        if let Some(leader) = self.leader_memory(at) {
+                            leader.proposed.push((arrived.caller, pending));
+                        }
+                        let (change, origin) = (change.clone(), arrived.origin);
+                        let known = Known::Shard { change, origin };
+                        let (group, waiter) =
+                            (GroupId::of_shard(shard), Waiter::Caller(arrived.caller));
+                        return self.propose(to, group, (Some(*id), body), known, waiter);
                     }
-                    let (change, origin) = (change.clone(), arrived.origin);
-                    let known = Known::Shard { change, origin };
-                    let (group, waiter) =
-                        (GroupId::of_shard(shard), Waiter::Caller(arrived.caller));
-                    return self.propose(to, group, (Some(*id), body), known, waiter);
+                    Err(error) => Err(error),
                 }
-                Err(error) => Err(error),
-            },
-            (
-                Ok(LeaderStep::Serve),
-                ShardRequest::Lease(_)
-                | ShardRequest::AwaitRecall(_)
-                | ShardRequest::QueryLent { .. },
-            ) => Err(CallError::Malformed),
+            }
+            (Ok(LeaderStep::Serve), ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_)) => {
+                Err(CallError::Malformed)
+            }
             (Err(error), _) => Err(error),
         };
         self.finish(at, pending, Fate::Dropped);

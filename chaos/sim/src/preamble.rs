@@ -127,15 +127,10 @@ impl World {
             let fits = *wanted.get_or_insert(step.shard == shard);
             let outcome = if fits {
                 match step.call().request {
-                    ShardRequest::Change { id, change }
-                    | ShardRequest::ChangeFor { id, change, .. }
-                    | ShardRequest::ChangePlaced { id, change, .. } => {
+                    ShardRequest::Change { id, change, .. } => {
                         self.change_now(step.shard, id, change)
                     }
-                    ShardRequest::Query(_)
-                    | ShardRequest::QueryAny(_)
-                    | ShardRequest::QueryPlaced { .. }
-                    | ShardRequest::QueryLent { .. }
+                    ShardRequest::Query { .. }
                     | ShardRequest::Lease(_)
                     | ShardRequest::AwaitRecall(_) => StepOutcome::Refused(Refusal::Unsupported),
                 }

@@ -319,7 +319,6 @@ impl World {
         let service = match &request {
             BlockRequest::Write { facts, .. } | BlockRequest::Erase { facts, .. } => facts.service,
             BlockRequest::Read { service, .. }
-            | BlockRequest::ReadKnown { service, .. }
             | BlockRequest::Check { service, .. }
             | BlockRequest::List { service, .. }
             | BlockRequest::Locate { service, .. }

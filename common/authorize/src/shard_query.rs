@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError};
-use eggs_proto::shard::{ShardCall, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::shard::{QueryRoute, ShardCall, ShardQuery, ShardReply, ShardRequest};
 use eggs_proto::{InodeId, Refusal};
 
 /// Time-out of one attempt.
@@ -20,7 +20,7 @@ pub(crate) async fn ask_shard(
     };
     let call = ShardCall {
         shard: inode.shard(),
-        request: ShardRequest::Query(query.clone()),
+        request: ShardRequest::query(QueryRoute::Leader, query.clone()),
     };
     let call = GroupCall::to_shard(&call, ATTEMPT);
     match cluster.call_group(&call, deadline).await {
@@ -33,7 +33,6 @@ pub(crate) async fn ask_shard(
 const fn subject(query: &ShardQuery) -> Option<InodeId> {
     match query {
         ShardQuery::Directory { dir: inode }
-        | ShardQuery::DirectoryAtLevel { dir: inode, .. }
         | ShardQuery::Tree { dir: inode }
         | ShardQuery::Lookup { dir: inode, .. }
         | ShardQuery::Snapshots { dir: inode, .. }

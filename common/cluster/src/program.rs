@@ -4,9 +4,7 @@
 //! version. Only the tests of upgrades compile such programs.
 
 use eggs_proto::upgrade::ProgramVersion;
-use eggs_proto::{Feature, FeatureLevel, LevelRange};
-
-use crate::ClusterClient;
+use eggs_proto::{FeatureLevel, LevelRange};
 
 /// The feature levels that this program supports.
 pub const SUPPORTED_LEVELS: LevelRange = LevelRange {
@@ -24,12 +22,5 @@ pub fn program_version() -> ProgramVersion {
     ProgramVersion {
         version: format!("{}{later}", env!("CARGO_PKG_VERSION")),
         levels: SUPPORTED_LEVELS,
-    }
-}
-
-impl ClusterClient {
-    /// Returns true if the level of the cluster permits the feature, according to the cached map.
-    pub fn permits(&self, feature: &Feature) -> bool {
-        self.map().level.permits(feature)
     }
 }

@@ -20,7 +20,7 @@ use eggs_raft::lost_store;
 use serde::{Deserialize, Serialize};
 
 /// The layout of stored values. Unlike a feature level, it has no upgrade.
-const LAYOUT: u32 = 5;
+const LAYOUT: u32 = 6;
 
 const LABEL_FILE: &str = "LABEL";
 
@@ -79,6 +79,7 @@ struct DirectoryLabel {
 #[derive(Deserialize)]
 struct FormatOnly {
     format: FeatureLevel,
+    layout: Option<u32>,
 }
 
 /// Why a directory cannot be used.
@@ -203,7 +204,7 @@ impl DataDirectory {
     fn level(&self) -> FeatureLevel {
         let text = fs::read(self.path.join(LABEL_FILE)).unwrap_or_default();
         let label = serde_json::from_slice(&text);
-        label.map_or(FeatureLevel::FIRST, |FormatOnly { format }| format)
+        label.map_or(FeatureLevel::FIRST, |FormatOnly { format, .. }| format)
     }
 
     /// Records that the cluster has reached a level. Programs that do not support it refuse the
@@ -276,8 +277,10 @@ impl DataDirectory {
         let malformed = || LabelError::Malformed {
             path: path.to_owned(),
         };
-        let FormatOnly { format } = serde_json::from_slice(text).map_err(|_| malformed())?;
-        if !SUPPORTED_LEVELS.contains(format) {
+        let FormatOnly { format, layout } =
+            serde_json::from_slice(text).map_err(|_| malformed())?;
+        // Each layout numbers its own levels.
+        if layout.is_none_or(|layout| layout == LAYOUT) && !SUPPORTED_LEVELS.contains(format) {
             return Err(LabelError::Format {
                 path: self.path.clone(),
                 found: format,
@@ -367,13 +370,13 @@ mod tests {
         let labels = [
             (
                 "LABEL",
-                r#"{"format":1,"layout":5,"node":"shuckle1000003","cluster":"eggsfs",
+                r#"{"format":1,"layout":6,"node":"shuckle1000003","cluster":"eggsfs",
                 "binding":{"settled":{"founders":[5]}},"incarnation":18446744073709551615,"places":["shuckle3"]}"#,
                 vec![5],
             ),
             (
                 "LABEL",
-                r#"{"format":1,"layout":5,"node":"shard1000003","cluster":null,"binding":{"settled":{"founders":[]}},
+                r#"{"format":1,"layout":6,"node":"shard1000003","cluster":null,"binding":{"settled":{"founders":[]}},
                 "incarnation":18446744073709551615,"places":["shard3"]}"#,
                 vec![],
             ),
@@ -394,7 +397,7 @@ mod tests {
             directory.keep(&identity).unwrap();
             let json = |text: &str| serde_json::from_str::<serde_json::Value>(text).unwrap();
             assert_eq!(json(&fs::read_to_string(&path).unwrap()), json(text));
-            fs::write(&path, text.replace(r#""layout":5"#, r#""layout":1"#)).unwrap();
+            fs::write(&path, text.replace(r#""layout":6"#, r#""layout":1"#)).unwrap();
             let refused = directory.claim();
             assert!(matches!(refused, Err(LabelError::Layout { found: 1, .. })));
         }

@@ -9,7 +9,7 @@ use crate::block::BlockRequest;
 use crate::cdc::{CdcOperation, CdcRequest};
 use crate::meta::MetaRequest;
 use crate::registry::{RegistryCall, RegistryRequest};
-use crate::shard::{FilePlace, ShardCall, ShardChange, ShardQuery};
+use crate::shard::{FilePlace, QueryRoute, ShardCall, ShardChange, ShardQuery};
 use crate::{CallError, Refusal, RequestId, ShardId, decode};
 
 /// A message that asks for an answer.
@@ -75,24 +75,15 @@ impl RequestMessage for ShardCall {
     fn has_known_kind(bytes: &[u8]) -> Option<bool> {
         let ((_, kind), rest): ((ShardId, u32), _) = take(bytes)?;
         match kind {
-            0 | 2 => is_one_of(rest, ShardQuery::KINDS),
-            1 => {
-                let (_, change): (RequestId, _) = take(rest)?;
-                is_one_of(change, ShardChange::KINDS)
-            }
-            3 => {
-                let (_, change): ((u64, RequestId), _) = take(rest)?;
-                is_one_of(change, ShardChange::KINDS)
-            }
-            4 | 5 => Some(true),
-            6 => {
-                let (_, query): (FilePlace, _) = take(rest)?;
+            0 => {
+                let (_, query): ((QueryRoute, Option<FilePlace>), _) = take(rest)?;
                 is_one_of(query, ShardQuery::KINDS)
             }
-            7 => {
-                let (_, change): ((FilePlace, RequestId), _) = take(rest)?;
+            1 => {
+                let (_, change): ((RequestId, Option<u64>, Option<FilePlace>), _) = take(rest)?;
                 is_one_of(change, ShardChange::KINDS)
             }
+            2 | 3 => Some(true),
             _ => Some(false),
         }
     }
@@ -126,18 +117,17 @@ mod tests {
         assert_eq!(answer(&CdcRequest::Status, 4), unsupported);
         let change = || AdvanceTime.into();
         let requests = [
+            ShardRequest::change(ID, change()),
             ShardRequest::Change {
                 id: ID,
+                client: Some(300),
+                place: None,
                 change: change(),
             },
-            ShardRequest::ChangeFor {
-                client: 300,
+            ShardRequest::Change {
                 id: ID,
-                change: change(),
-            },
-            ShardRequest::ChangePlaced {
-                place: FilePlace::Writer(Cookie(300)),
-                id: ID,
+                client: None,
+                place: Some(FilePlace::Writer(Cookie(300))),
                 change: change(),
             },
         ];
@@ -149,13 +139,13 @@ mod tests {
             assert_eq!(decode_request(&encode(&call)), Ok(call.clone()));
             assert_eq!(answer(&call, ShardChange::KINDS.len()), unsupported);
         }
-        for kind in [0, 2] {
-            let bytes = [200, kind, ShardQuery::KINDS.len() as u8];
+        for route in [0, 1] {
+            let bytes = [200, 0, route, 0, ShardQuery::KINDS.len() as u8];
             assert_eq!(decode_request::<ShardCall>(&bytes).err(), unsupported);
         }
-        let placed = [200, 6, 1, 5, ShardQuery::KINDS.len() as u8];
+        let placed = [200, 0, 0, 1, 1, 5, ShardQuery::KINDS.len() as u8];
         assert_eq!(decode_request::<ShardCall>(&placed).err(), unsupported);
-        assert_eq!(decode_request::<ShardCall>(&[200, 8]).err(), unsupported);
+        assert_eq!(decode_request::<ShardCall>(&[200, 4]).err(), unsupported);
         let run = [0, 1, 1, CdcOperation::KINDS.len() as u8];
         assert_eq!(decode_request::<CdcRequest>(&run).err(), unsupported);
     }
@@ -163,7 +153,7 @@ mod tests {
     #[test]
     fn other_bytes_are_malformed() {
         let malformed = Some(CallError::Malformed);
-        for bytes in [&[][..], &[0], &[0, 0, 0], &[0, 4]] {
+        for bytes in [&[][..], &[0], &[0, 0, 0], &[0, 2]] {
             assert_eq!(decode_request::<ShardCall>(bytes).err(), malformed);
         }
         assert_eq!(decode_request::<RegistryCall>(&[1, 1]).err(), malformed);

@@ -47,7 +47,6 @@ pub enum RenewalRule {
 
 /// A restricted client: a host, a team or a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "EncodedIdentity", into = "EncodedIdentity")]
 pub struct ClientIdentity {
     /// Its name, for logs: letters, digits, `.`, `_` and `-`.
     pub name: String,
@@ -65,62 +64,6 @@ pub struct ClientIdentity {
     pub expires: Time,
 }
 
-/// Stands between users and groups in [`EncodedIdentity::ids`]. POSIX gives it to no user.
-const NO_ID: u32 = u32::MAX;
-
-/// An identity in messages, credentials and tables. Groups came later. They share the list of
-/// users, so that older clients can use a credential with groups.
-#[derive(Serialize, Deserialize)]
-#[serde(rename = "ClientIdentity")]
-struct EncodedIdentity {
-    name: String,
-    serial: u64,
-    roots: Vec<IdentityRoot>,
-    #[serde(rename = "uids")]
-    ids: Vec<u32>,
-    renewal: RenewalRule,
-    expires: Time,
-}
-
-impl From<ClientIdentity> for EncodedIdentity {
-    fn from(identity: ClientIdentity) -> Self {
-        let mut ids = identity.uids;
-        if !identity.gids.is_empty() {
-            ids.push(NO_ID);
-            ids.extend(identity.gids);
-        }
-        Self {
-            name: identity.name,
-            serial: identity.serial,
-            roots: identity.roots,
-            ids,
-            renewal: identity.renewal,
-            expires: identity.expires,
-        }
-    }
-}
-
-impl From<EncodedIdentity> for ClientIdentity {
-    fn from(encoded: EncodedIdentity) -> Self {
-        let mut uids = encoded.ids;
-        let before_last = &uids[..uids.len().saturating_sub(1)];
-        let mut gids = Vec::new();
-        if let Some(at) = before_last.iter().position(|id| *id == NO_ID) {
-            gids = uids.split_off(at + 1);
-            uids.pop();
-        }
-        Self {
-            name: encoded.name,
-            serial: encoded.serial,
-            roots: encoded.roots,
-            uids,
-            gids,
-            renewal: encoded.renewal,
-            expires: encoded.expires,
-        }
-    }
-}
-
 /// Why an identity is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadIdentity {
@@ -131,7 +74,7 @@ pub enum BadIdentity {
     #[error("an identity has 1 to 16 directories")]
     Roots,
     /// Too many users and groups, or groups without users.
-    #[error("an identity has at most 31 users and groups together, and groups only with users")]
+    #[error("an identity has at most 32 users and groups together, and groups only with users")]
     Users,
 }
 
@@ -150,10 +93,8 @@ impl ClientIdentity {
         {
             return Err(BadIdentity::Roots);
         }
-        let has_groups = !self.gids.is_empty();
-        let ids = self.uids.len() + usize::from(has_groups) + self.gids.len();
-        if ids > IDENTITY_USERS_MAX
-            || has_groups && (self.uids.is_empty() || self.uids.contains(&NO_ID))
+        if self.uids.len() + self.gids.len() > IDENTITY_USERS_MAX
+            || self.uids.is_empty() && !self.gids.is_empty()
         {
             return Err(BadIdentity::Users);
         }
@@ -312,28 +253,18 @@ mod tests {
     }
 
     #[test]
-    fn groups_travel_behind_the_users() {
+    fn check_limits_users_and_groups() {
         let with = |uids: &[u32], gids: &[u32]| ClientIdentity {
             uids: uids.to_vec(),
             gids: gids.to_vec(),
             ..identity()
         };
-        for identity in [
-            with(&[], &[]),
-            with(&[NO_ID], &[]),
-            with(&[1, 2], &[3, NO_ID]),
-        ] {
+        for identity in [with(&[], &[]), with(&[1], &[]), with(&[1; 16], &[3; 16])] {
             assert_eq!(identity.check(), Ok(()));
             let decoded = crate::decode::<ClientIdentity>(&crate::encode(&identity));
             assert_eq!(decoded.unwrap(), identity);
         }
-        let old = crate::encode(&with(&[1, NO_ID, 3], &[]));
-        assert_eq!(crate::encode(&with(&[1], &[3])), old);
-        for bad in [
-            with(&[], &[3]),
-            with(&[NO_ID], &[3]),
-            with(&[1; 16], &[3; 16]),
-        ] {
+        for bad in [with(&[], &[3]), with(&[1; 16], &[3; 17])] {
             assert_eq!(bad.check(), Err(BadIdentity::Users));
         }
     }

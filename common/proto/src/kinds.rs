@@ -26,7 +26,7 @@ kinds! {
     ShardQuery:
     Lookup Stat List ReadLink Extents Directory Snapshots VisitTransients VisitDirectories VisitFiles
     VisitGarbage FilesOnService Usage Walk GetXattr ListXattrs Audit Tree
-    AuditTrees DirectoryAtLevel TestLock Owners ListSorted VisitSnapshotDirectories
+    AuditTrees TestLock Owners ListSorted VisitSnapshotDirectories
 }
 
 kinds! {
@@ -42,20 +42,15 @@ kinds! {
 
 kinds! {
     BlockRequest:
-    Write Read Erase Check List Report Damaged ReadKnown Locate Describe StoreForwards ReadForwards
+    Write Read Erase Check List Report Damaged Locate Describe StoreForwards ReadForwards
 }
 
 impl ShardRequest {
     /// The name of the query or change.
     pub const fn kind(&self) -> &'static str {
         match self {
-            Self::Query(query)
-            | Self::QueryAny(query)
-            | Self::QueryPlaced { query, .. }
-            | Self::QueryLent { query, .. } => query.kind(),
-            Self::Change { change, .. }
-            | Self::ChangeFor { change, .. }
-            | Self::ChangePlaced { change, .. } => change.kind(),
+            Self::Query { query, .. } => query.kind(),
+            Self::Change { change, .. } => change.kind(),
             Self::Lease(_) => "Lease",
             Self::AwaitRecall(_) => "AwaitRecall",
         }

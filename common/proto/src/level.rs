@@ -47,38 +47,6 @@ pub struct Feature {
     pub since: FeatureLevel,
 }
 
-impl Feature {
-    /// [`Policy::Age`](crate::Policy::Age), and the requests that serve it.
-    pub const AGEING: Self = Self {
-        name: "the policy hdd",
-        since: FeatureLevel(2),
-    };
-
-    /// [`Policy::Edit`](crate::Policy::Edit).
-    pub const EDIT_POLICY: Self = Self {
-        name: "the policy edit",
-        since: FeatureLevel(2),
-    };
-
-    /// Files on disks that hold many small blocks.
-    pub const PACKS: Self = Self {
-        name: "packs of small blocks",
-        since: FeatureLevel(2),
-    };
-
-    /// Delete markers and discarded versions: [`SnapshotKind`](crate::shard::SnapshotKind).
-    pub const VERSIONING: Self = Self {
-        name: "the versioning of buckets",
-        since: FeatureLevel(2),
-    };
-
-    /// [`ClientIdentity::gids`](crate::ClientIdentity::gids), which older servers take for users.
-    pub const IDENTITY_GROUPS: Self = Self {
-        name: "an identity with users and groups",
-        since: FeatureLevel(2),
-    };
-}
-
 /// What a level adds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LevelChange {
@@ -90,17 +58,10 @@ pub struct LevelChange {
 
 /// All levels, from [`FeatureLevel::FIRST`] on. A release that changes a format adds one at the
 /// end.
-pub const LEVELS: &[LevelChange] = &[
-    LevelChange {
-        version: "0.1.0",
-        adds: "all formats of the first version",
-    },
-    LevelChange {
-        version: "0.2.0",
-        adds: "the policies hdd and edit, locks between hosts, packs of small blocks, \
-               versioned buckets, and identities with users and groups",
-    },
-];
+pub const LEVELS: &[LevelChange] = &[LevelChange {
+    version: "0.2.0",
+    adds: "all formats of the first release",
+}];
 
 /// The levels that a program supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

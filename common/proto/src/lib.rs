@@ -93,9 +93,7 @@ pub use policy::{
     ExtentRow, InlinePolicy, Policy, PolicyKind, PolicySet, SnapshotPolicy, StripePolicy,
 };
 pub use quota::{QUOTAS_MAX, Quota, QuotaCharge, QuotaLimits, QuotaUse};
-pub use refusal::{
-    BadPolicyWire, CallError, CallResult, ExtentProblem, InvalidArgument, Refusal, errno,
-};
+pub use refusal::{CallError, CallResult, ExtentProblem, InvalidArgument, Refusal, errno};
 pub use scheme::Scheme;
 pub use time::{FileTime, Time};
 pub use trace::{RequestOrigin, TraceId, TraceStep, encode_steps, take_steps};

@@ -168,29 +168,8 @@ pub enum Policy {
     Durability(DurabilityPolicy),
 }
 
-impl PolicyKind {
-    /// Returns true if programs of this level know the kind.
-    pub fn is_known_at(self, level: crate::FeatureLevel) -> bool {
-        self.feature().is_none_or(|needed| level.permits(&needed))
-    }
-
-    /// The feature that this kind needs. `None` if all versions know it.
-    pub const fn feature(self) -> Option<crate::Feature> {
-        match self {
-            Self::Snapshot
-            | Self::Extent
-            | Self::Class
-            | Self::Stripe
-            | Self::Inline
-            | Self::Durability => None,
-            Self::Age => Some(crate::Feature::AGEING),
-            Self::Edit => Some(crate::Feature::EDIT_POLICY),
-        }
-    }
-}
-
 /// Why a policy was refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum BadPolicy {
     /// No rows, too many, or not in ascending order of size.
     #[error("an extent policy needs 1 to 16 rows in ascending order of size")]

@@ -106,7 +106,7 @@ pub enum Refusal {
     Unsupported,
     /// The policy is not valid.
     #[error("the policy is not valid: {0}")]
-    BadPolicy(#[from] BadPolicyWire),
+    BadPolicy(#[from] BadPolicy),
     /// The dentry names another inode than the caller expected.
     #[error("the name has been given to something else meanwhile")]
     Changed,
@@ -147,30 +147,6 @@ pub enum Refusal {
     /// A rename or link would cross the border of a retention lock, or lead to less retention.
     #[error("the other directory has a shorter retention or other retention locks")]
     CrossesRetention,
-}
-
-/// A [`BadPolicy`] as it travels.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub enum BadPolicyWire {
-    /// [`BadPolicy::Rows`]
-    #[error("{}", BadPolicy::Rows)]
-    Rows,
-    /// [`BadPolicy::Scheme`]
-    #[error("{}", BadPolicy::Scheme)]
-    Scheme,
-    /// [`BadPolicy::Size`]
-    #[error("{}", BadPolicy::Size)]
-    Size,
-}
-
-impl From<BadPolicy> for BadPolicyWire {
-    fn from(bad: BadPolicy) -> Self {
-        match bad {
-            BadPolicy::Rows => Self::Rows,
-            BadPolicy::Scheme => Self::Scheme,
-            BadPolicy::Size => Self::Size,
-        }
-    }
 }
 
 /// What is wrong with an extent.

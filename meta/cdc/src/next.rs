@@ -42,9 +42,10 @@ impl NextStep {
     pub fn call(&self) -> ShardCall {
         ShardCall {
             shard: self.shard,
-            request: ShardRequest::ChangeFor {
-                client: self.request.client,
+            request: ShardRequest::Change {
                 id: self.request_id(),
+                client: Some(self.request.client),
+                place: None,
                 change: self.change.clone(),
             },
         }

@@ -3,7 +3,7 @@
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{ShardQuery as Q, ShardReply};
-use eggs_proto::{BlockServiceId, FeatureLevel, Refusal, ServiceKey, ShardId, Time};
+use eggs_proto::{BlockServiceId, Refusal, ServiceKey, ShardId, Time};
 
 use crate::queries;
 use crate::result::{OpReply, split};
@@ -58,8 +58,7 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
             };
             queries::extents::answer(read, (*file, *version), *offset, *limit, right)
         }
-        Q::Directory { dir } => queries::directory::answer(read, *dir, FeatureLevel::FIRST),
-        Q::DirectoryAtLevel { dir, level } => queries::directory::answer(read, *dir, *level),
+        Q::Directory { dir } => queries::directory::answer(read, *dir),
         Q::Snapshots { dir, after, limit } => {
             queries::snapshots::answer(read, *dir, after.as_ref(), *limit)
         }

@@ -64,6 +64,7 @@ impl Asking {
             block: BlockId(number << 8),
             page: 0,
             pages: (self.block.len() / 4096) as u32,
+            checksum: None,
         };
         self.ask(request, Bytes::new()).await
     }

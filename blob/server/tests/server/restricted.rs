@@ -26,12 +26,12 @@ fn thief() -> Client {
 }
 
 fn read_known(f: &Fixture, checksum: Checksum) -> BlockRequest {
-    BlockRequest::ReadKnown {
+    BlockRequest::Read {
         service: f.services[0].0,
         block: BLOCK,
-        checksum,
         page: 1,
         pages: 1,
+        checksum: Some(checksum),
     }
 }
 

@@ -228,14 +228,12 @@ async fn large_reads_come_whole_whatever_they_wait_for() {
 }
 
 #[tokio::test]
-async fn a_disk_stays_readable_for_older_programs_until_the_level_permits_packs() {
-    for level in [1, 2] {
-        let f = crate::support::fixture_at(eggs_proto::FeatureLevel(level));
-        let bytes = vec![7; 4096];
-        f.ask(f.write(0, &bytes), bytes.clone()).await.unwrap();
-        let disk = f.path(0);
-        assert_eq!(disk.join("packs").exists(), level == 2);
-        let label = std::fs::read_to_string(disk.join("label")).unwrap();
-        assert!(label.contains(&format!("\"format_version\": {level}")));
-    }
+async fn write_stores_a_small_block_in_a_pack() {
+    let f = crate::support::fixture_with_packs(1);
+    let bytes = vec![7; 4096];
+    f.ask(f.write(0, &bytes), bytes.clone()).await.unwrap();
+    let disk = f.path(0);
+    assert_eq!(std::fs::read_dir(disk.join("packs")).unwrap().count(), 1);
+    let label = std::fs::read_to_string(disk.join("label")).unwrap();
+    assert!(label.contains("\"format_version\": 2"));
 }

@@ -11,8 +11,8 @@ use eggs_block_store::{Disk, DiskOptions};
 use eggs_obs::Metrics;
 use eggs_proto::block::{BlockRefusal, BlockReply, BlockRequest, BlockResult};
 use eggs_proto::{
-    AdmissionVerdict, BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, FeatureLevel,
-    MessageKind, ServiceKey, Statement, StorageClass, Time, decode, encode,
+    AdmissionVerdict, BlockFacts, BlockId, BlockServiceId, Checksum, FailureDomainId, MessageKind,
+    ServiceKey, Statement, StorageClass, Time, decode, encode,
 };
 use eggs_rpc::{Client, ClientLimits, Server, ServerLimits, test_cluster};
 use tokio::task::JoinHandle;
@@ -33,14 +33,17 @@ pub struct Fixture {
     running: JoinHandle<()>,
 }
 
+/// Each block has a file of its own, which tests can damage.
 pub fn fixture() -> Fixture {
-    fixture_at(FeatureLevel::FIRST)
+    fixture_with_packs(0)
 }
 
-/// In a cluster with this feature level.
-pub fn fixture_at(level: FeatureLevel) -> Fixture {
+pub fn fixture_with_packs(packed_blocks_max: usize) -> Fixture {
     let dirs: Vec<_> = (0..2).map(|_| tempfile::tempdir().unwrap()).collect();
-    let options = DiskOptions::new(StorageClass::Hdd, FailureDomainId(0));
+    let options = DiskOptions {
+        packed_blocks_max,
+        ..DiskOptions::new(StorageClass::Hdd, FailureDomainId(0))
+    };
     let disks: Vec<_> = dirs
         .iter()
         .map(|dir| Disk::create(dir.path(), &options).unwrap())
@@ -54,7 +57,6 @@ pub fn fixture_at(level: FeatureLevel) -> Fixture {
     let table = BlockMetrics::register(&metrics);
     let service = BlockService::new(disks.clone(), table, ServiceLimits::default());
     service.admit_restricted(|_| (AdmissionVerdict::Accepted, Default::default()));
-    service.follow_level(move || level);
     let listen = SocketAddr::from(([127, 0, 0, 1], 0));
     let credentials = test_cluster::named("gc0");
     let limits = ServerLimits {
@@ -151,6 +153,7 @@ impl Fixture {
             block: BLOCK,
             page,
             pages,
+            checksum: None,
         }
     }
 

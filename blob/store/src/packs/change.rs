@@ -25,8 +25,8 @@ pub(super) fn punch_hole(file: &File, offset: u64, bytes: u64) -> rustix::io::Re
 }
 
 impl Disk {
-    /// Puts small blocks into packs from now on, if the file system can punch holes. Programs that
-    /// do not know packs then refuse the disk. Only the first call of a process does anything.
+    /// Puts small blocks into packs from now on, if the file system can punch holes. Only the first
+    /// call of a process does anything.
     pub fn allow_packs(&self) {
         // The label must not end up on another disk.
         if self.packing.get().is_some() || self.refuse_if_missing().is_err() {

@@ -209,6 +209,7 @@ async fn raw_requests(cluster: &TestCluster, credential: &Path) -> Result<()> {
         block: name,
         page,
         pages,
+        checksum: None,
     };
     denied(
         thief.block_request(service, read, Bytes::new()).await,
@@ -237,12 +238,12 @@ async fn read_known(
     block: &ExtentBlock,
     checksum: Checksum,
 ) -> Result<(BlockReply, Bytes), ClientError> {
-    let request = BlockRequest::ReadKnown {
+    let request = BlockRequest::Read {
         service: block.service,
         block: block.block,
-        checksum,
         page: 0,
         pages: 1,
+        checksum: Some(checksum),
     };
     client
         .block_request(block.service, request, Bytes::new())

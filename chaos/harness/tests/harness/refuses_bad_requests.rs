@@ -11,8 +11,8 @@ use eggs_harness::{ClusterOptions, SeededContent, TestCluster};
 use eggs_proto::block::{BlockRefusal, BlockRequest, BlockResult};
 use eggs_proto::shard::{
     AddExtent, CertifyExtent, CreateTransient, DestroyTransient, KeepAlive, LastContent, NewExtent,
-    NewTransient, Publish, PublishTarget, Replace, ScrapTransient, ShardCall, ShardChange,
-    ShardQuery, ShardReply, ShardRequest, UnlinkFile,
+    NewTransient, Publish, PublishTarget, QueryRoute, Replace, ScrapTransient, ShardCall,
+    ShardChange, ShardQuery, ShardReply, ShardRequest, UnlinkFile,
 };
 use eggs_proto::{
     BlockFacts, CallError, CallResult, Checksum, Cookie, ExtentBody, ExtentLayout, InodeId, MacTag,
@@ -220,6 +220,7 @@ async fn certificates(client: &Client) -> Result<()> {
         block: facts.block,
         page: u32::MAX,
         pages: u32::MAX,
+        checksum: None,
     };
     let answer = client
         .block_request(facts.service, read, Bytes::new())
@@ -236,7 +237,7 @@ fn lookup_of(name: &[u8]) -> Result<Vec<u8>> {
     };
     let call = ShardCall {
         shard: ShardId(0),
-        request: ShardRequest::Query(query),
+        request: ShardRequest::query(QueryRoute::Leader, query),
     };
     let mut body = encode(&call);
     let at = body.iter().position(|b| *b == b'A').context("the name")?;

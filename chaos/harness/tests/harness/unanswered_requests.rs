@@ -71,7 +71,7 @@ fn a_repeated_request_gets_its_first_answer_from_a_restarted_shard() -> Result<(
             client: 7,
             sequence,
         };
-        let request = ShardRequest::Change { id, change };
+        let request = ShardRequest::change(id, change);
         let call = GroupCall::to_shard(&ShardCall { shard, request }, BOUND / 10);
         runtime.block_on(client.call_group(&call, Deadline::after(BOUND)))
     };

@@ -188,10 +188,7 @@ impl UpgradedCluster {
                 .cli(&["policy", "set", "/", "hdd", "--after=1d"])?
                 .ok()
         };
-        ensure!(
-            set_policy().is_ok() == (status["next_level"] != 2),
-            "the policy hdd needs level 2"
-        );
+        set_policy()?;
         let said = self.upgrade(&["finish"])?;
         ensure!(said.contains("repeat the command with --yes"), "{said}");
         let said = self.upgrade(&["finish", "--yes"])?;

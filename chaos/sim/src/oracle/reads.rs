@@ -30,9 +30,7 @@ impl World {
             } => self.see_extents((*file, *version), answer),
             ShardQuery::GetXattr { inode, name } => self.see_value(*inode, name, answer),
             ShardQuery::ListXattrs { inode } => self.see_values(*inode, answer),
-            ShardQuery::Directory { dir } | ShardQuery::DirectoryAtLevel { dir, .. } => {
-                self.see_policies(*dir, answer)
-            }
+            ShardQuery::Directory { dir } => self.see_policies(*dir, answer),
             // Other checks cover these replies, or they have no lasting meaning.
             ShardQuery::Extents {
                 cookie: Some(_), ..

@@ -271,6 +271,7 @@ async fn find_untrusted(client: &Client, rivals: Vec<BlockFacts>) -> Vec<BlockFa
             block: facts.block,
             page: 0,
             pages: (facts.size / PAGE_BYTES as u64) as u32,
+            checksum: None,
         };
         let read = client.block_request(facts.service, request, Default::default());
         match read.await {

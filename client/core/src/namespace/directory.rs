@@ -3,7 +3,7 @@
 use eggs_cluster::Deadline;
 use eggs_proto::cdc::{CdcOperation, EntryName, RemovalCondition};
 use eggs_proto::shard::{DirectoryInfo, ShardQuery};
-use eggs_proto::{Feature, InodeId, LevelRange, Name, NewAttributes};
+use eggs_proto::{InodeId, Name, NewAttributes};
 
 use crate::client::{Client, Inner};
 use crate::error::ClientError;
@@ -68,14 +68,7 @@ impl Inner {
         dir: InodeId,
         deadline: Deadline,
     ) -> Result<DirectoryInfo, ClientError> {
-        let query = if self.cluster.permits(&Feature::AGEING) {
-            ShardQuery::DirectoryAtLevel {
-                dir,
-                level: LevelRange::SUPPORTED.newest,
-            }
-        } else {
-            ShardQuery::Directory { dir }
-        };
+        let query = ShardQuery::Directory { dir };
         self.query(dir.shard(), query, deadline).await
     }
 }

@@ -79,7 +79,7 @@ impl Inner {
     }
 
     /// The request for pages of a block. A restricted client proves that it has seen the extent.
-    pub(crate) const fn read_request(
+    pub(crate) fn read_request(
         &self,
         service: BlockServiceId,
         block: BlockId,
@@ -87,20 +87,12 @@ impl Inner {
         pages: Range<u32>,
     ) -> BlockRequest {
         let (page, pages) = (pages.start, pages.end - pages.start);
-        match self.places {
-            None => BlockRequest::Read {
-                service,
-                block,
-                page,
-                pages,
-            },
-            Some(_) => BlockRequest::ReadKnown {
-                service,
-                block,
-                checksum,
-                page,
-                pages,
-            },
+        BlockRequest::Read {
+            service,
+            block,
+            page,
+            pages,
+            checksum: self.places.is_some().then_some(checksum),
         }
     }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use eggs_cluster::{ClusterClient, Deadline, GroupCall, GroupError, ReplicaChoice};
 use eggs_proto::shard::{
-    ChangeRequest, FilePlace, RecallId, RecallRequest, ShardCall, ShardChange, ShardQuery,
-    ShardReply, ShardRequest,
+    ChangeRequest, FilePlace, QueryRoute, RecallId, RecallRequest, ShardCall, ShardChange,
+    ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{GroupId, InodeId, Refusal, ShardId};
 
@@ -66,14 +66,14 @@ impl Inner {
         deadline: Deadline,
     ) -> Result<ShardReply, ClientError> {
         let Some(places) = &self.places else {
-            return self.unplaced_query(shard, query, deadline).await;
+            return self.send_query(shard, query, deadline).await;
         };
-        let reply = Box::pin(self.placed_query(shard, &query, deadline)).await?;
+        let reply = Box::pin(self.send_query(shard, query.clone(), deadline)).await?;
         places.learn(&query, &reply);
         Ok(reply)
     }
 
-    async fn unplaced_query(
+    async fn send_query(
         &self,
         shard: ShardId,
         query: ShardQuery,
@@ -89,39 +89,27 @@ impl Inner {
             QUERY_ATTEMPT
         };
         let holder = subject(&query).and_then(|dir| self.borrowed.holder(dir));
-        let (replica, request) = match (holder, self.config.read_from) {
-            (Some(holder), _) => (
-                ReplicaChoice::Leader,
-                ShardRequest::QueryLent { holder, query },
-            ),
-            (None, ReadFrom::Leader) => (ReplicaChoice::Leader, ShardRequest::Query(query)),
+        let place = subject(&query).and_then(|file| self.place_of(file));
+        let (replica, route) = match (holder, self.config.read_from) {
+            // Only the leader checks the place of a restricted client's file.
+            _ if place.is_some() => (ReplicaChoice::Leader, QueryRoute::Leader),
+            (Some(holder), _) => (ReplicaChoice::Leader, QueryRoute::LoanHolder(holder)),
+            (None, ReadFrom::Leader) => (ReplicaChoice::Leader, QueryRoute::Leader),
             (None, ReadFrom::Any) => {
                 let subject_id = subject(&query).map_or(0, InodeId::get);
                 let replica = ReplicaChoice::AnyReplica(self.preferred_replica(subject_id));
-                (replica, ShardRequest::QueryAny(query))
+                (replica, QueryRoute::AnyReplica)
             }
+        };
+        let request = ShardRequest::Query {
+            route,
+            place,
+            query,
         };
         let call = GroupCall {
             replica,
             ..GroupCall::to_shard(&ShardCall { shard, request }, attempt)
         };
-        self.call_unlocked(&call, deadline).await
-    }
-
-    /// Sends a query of a restricted client with the place of its file, if the leader may have to
-    /// know that.
-    async fn placed_query(
-        &self,
-        shard: ShardId,
-        query: &ShardQuery,
-        deadline: Deadline,
-    ) -> Result<ShardReply, ClientError> {
-        let query = query.clone();
-        let Some(place) = subject(&query).and_then(|file| self.place_of(file)) else {
-            return self.unplaced_query(shard, query, deadline).await;
-        };
-        let request = ShardRequest::QueryPlaced { place, query };
-        let call = GroupCall::to_shard(&ShardCall { shard, request }, QUERY_ATTEMPT);
         self.call_unlocked(&call, deadline).await
     }
 
@@ -169,9 +157,11 @@ impl Inner {
                 id.client = under_way.client;
             }
             let place = places::subject(&change).and_then(|file| self.place_of(file));
-            let request = match (place, change.clone()) {
-                (Some(place), change) => ShardRequest::ChangePlaced { place, id, change },
-                (None, change) => ShardRequest::Change { id, change },
+            let request = ShardRequest::Change {
+                id,
+                client: None,
+                place,
+                change: change.clone(),
             };
             let call = GroupCall::to_shard(&ShardCall { shard, request }, CHANGE_ATTEMPT);
             let answer = self.cluster.call_group(&call, deadline).await;

@@ -9,7 +9,6 @@ pub(super) fn subject(query: &ShardQuery) -> Option<InodeId> {
         ShardQuery::Lookup { dir, .. }
         | ShardQuery::List { dir, .. }
         | ShardQuery::Directory { dir }
-        | ShardQuery::DirectoryAtLevel { dir, .. }
         | ShardQuery::Snapshots { dir, .. }
         | ShardQuery::Walk { dir, .. }
         | ShardQuery::Tree { dir } => Some(*dir),

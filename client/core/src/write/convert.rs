@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use eggs_proto::shard::{ConvertExtent, ExtentProofs, PlacedBlock};
 use eggs_proto::{
-    BadPolicyWire, BlockState, Extent, ExtentBlock, ExtentBody, ExtentPlan, InodeId, Refusal,
+    BadPolicy, BlockState, Extent, ExtentBlock, ExtentBody, ExtentPlan, InodeId, Refusal,
 };
 
 use super::chunk_pool::CHUNK_BYTES;
@@ -135,7 +135,7 @@ impl Client {
         let chunks = self.inner.chunks.clone();
         let work = tokio::task::spawn_blocking(move || encode(&rope, plan, &chunks));
         let encoded = work.await.map_err(|_| ClientError::shutting_down())?;
-        encoded.map_err(|_| Refusal::BadPolicy(BadPolicyWire::Scheme).into())
+        encoded.map_err(|_| Refusal::BadPolicy(BadPolicy::Scheme).into())
     }
 
     /// Returns the new extent. Fails if the shard took the other class, or a block has no place.

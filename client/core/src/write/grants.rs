@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use eggs_proto::shard::{GrantedExtent, NewExtent, PlacedBlock};
 use eggs_proto::{
-    BadPolicyWire, GRANTED_BLOCK_BYTES_MAX, PAGE_BYTES, Refusal, Scheme, ShardId, StorageClass,
+    BadPolicy, GRANTED_BLOCK_BYTES_MAX, PAGE_BYTES, Refusal, Scheme, ShardId, StorageClass,
 };
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use parking_lot::Mutex;
@@ -108,7 +108,7 @@ impl FileWriter {
             return Ok(None);
         };
         let encoded = encode(&bytes, plan, &self.client.inner.chunks);
-        let encoded = encoded.map_err(|_| Refusal::BadPolicy(BadPolicyWire::Scheme))?;
+        let encoded = encoded.map_err(|_| Refusal::BadPolicy(BadPolicy::Scheme))?;
         let (layout, checksums) = (encoded.layout, encoded.checksums.clone());
         if layout.block_bytes() > GRANTED_BLOCK_BYTES_MAX {
             return Ok(None);

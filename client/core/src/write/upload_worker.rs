@@ -7,7 +7,7 @@ use std::time::Duration;
 use eggs_proto::shard::{
     AddExtent, AddHole, AddInline, ChangeRequest, ExtentProofs, NewExtent, PlacedBlock,
 };
-use eggs_proto::{BadPolicyWire, PolicySet, Refusal};
+use eggs_proto::{BadPolicy, PolicySet, Refusal};
 use eggs_trace::{fallible_step, inherit};
 use tokio::sync::mpsc;
 use tokio::task::{JoinError, JoinSet};
@@ -189,7 +189,7 @@ impl UploadWorker {
             let work = tokio::task::spawn_blocking(move || encode(&bytes, plan, &chunks));
             work.await.map_err(|_| ClientError::shutting_down())?
         };
-        encoded.map_err(|_| Refusal::BadPolicy(BadPolicyWire::Scheme).into())
+        encoded.map_err(|_| Refusal::BadPolicy(BadPolicy::Scheme).into())
     }
 
     /// Asks the shard to place the blocks. Avoids unhealthy services if possible.

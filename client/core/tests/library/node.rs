@@ -10,7 +10,7 @@ use eggs_proto::cdc::CdcRequest;
 use eggs_proto::registry::{
     GetHealth, GetMap, HealthReport, RegistryCall, RegistryReply, RegistryRequest, Severity,
 };
-use eggs_proto::shard::{ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{QueryRoute, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, MessageKind, NodeId, ProcessRole, decode, encode};
 use eggs_rpc::{Answer, Credentials, Handler, Peer, PeerRole, Request, Server, ServerLimits};
 use parking_lot::Mutex;
@@ -78,19 +78,20 @@ impl Node {
             tokio::time::sleep(delay).await;
         }
         let leader = world.leader.load(Ordering::SeqCst);
-        let anybody = matches!(call.request, ShardRequest::QueryAny(_));
+        let anybody = matches!(
+            call.request,
+            ShardRequest::Query {
+                route: QueryRoute::AnyReplica,
+                ..
+            }
+        );
         if self.node.index() as usize != leader && !anybody {
             let leader = Some(NodeId::new(ProcessRole::Shard, leader as u32));
             return Err(CallError::NotLeader { leader });
         }
         let what = match &call.request {
-            ShardRequest::Query(query)
-            | ShardRequest::QueryAny(query)
-            | ShardRequest::QueryLent { query, .. }
-            | ShardRequest::QueryPlaced { query, .. } => format!("{query:?}"),
-            ShardRequest::Change { change, .. }
-            | ShardRequest::ChangeFor { change, .. }
-            | ShardRequest::ChangePlaced { change, .. } => {
+            ShardRequest::Query { query, .. } => format!("{query:?}"),
+            ShardRequest::Change { change, .. } => {
                 format!("{change:?}")
             }
             ShardRequest::Lease(_) => "Lease".to_owned(),
@@ -99,19 +100,14 @@ impl Node {
         let kind = what.chars().take_while(|c| c.is_alphabetic()).collect();
         world.asked.lock().push(kind);
         match call.request {
-            ShardRequest::Query(query)
-            | ShardRequest::QueryAny(query)
-            | ShardRequest::QueryLent { query, .. }
-            | ShardRequest::QueryPlaced { query, .. } => {
+            ShardRequest::Query { query, .. } => {
                 Ok(world.shards.query(call.shard, PeerRole::Client, &query)?)
             }
             ShardRequest::Lease(_) => Ok(ShardReply::Leased(None)),
             ShardRequest::AwaitRecall(_) => Err(CallError::Unavailable(
                 "no leader recalls drafts here".into(),
             )),
-            ShardRequest::Change { id, change }
-            | ShardRequest::ChangeFor { id, change, .. }
-            | ShardRequest::ChangePlaced { id, change, .. } => {
+            ShardRequest::Change { id, change, .. } => {
                 let answer = world.shards.change(call.shard, role, Some(id), change);
                 self.maybe_lose()?;
                 Ok(answer?)

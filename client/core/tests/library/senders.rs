@@ -112,7 +112,6 @@ const QUERIES: &[(&str, Sender)] = &[
     ("AuditTrees", Library("fsck/audit_pass.rs")),
     ("TestLock", Library("namespace/locks.rs")),
     ("Owners", Library("damage/search.rs")),
-    ("DirectoryAtLevel", Library("namespace/directory.rs")),
     ("ListSorted", Library("namespace/sorted_listing.rs")),
 ];
 

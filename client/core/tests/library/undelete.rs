@@ -211,7 +211,6 @@ async fn a_file_comes_back_from_the_former_directories_of_its_path() {
 #[tokio::test]
 async fn a_marker_hides_a_file_until_it_is_discarded() {
     let cluster = Cluster::start();
-    cluster.world.shards.map.lock().level = LevelRange::SUPPORTED.newest;
     let client = cluster.client().await;
     let (dir, f) = (ROOT, name("f"));
     let file = put(&client, dir, "f", b"x").await.inode;

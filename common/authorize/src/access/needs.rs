@@ -7,8 +7,8 @@ use eggs_proto::cdc::{CdcOperation, CdcRequest, EntryName};
 use eggs_proto::shard::{
     AddName, CommitContent, ContentChange, CreateSymlink, CreateTransient, CreateWithExtent,
     DiscardVersion, DraftTerms, LeaseRequest, LockKind, LockRange, LockSpace, MarkDeleted, Publish,
-    PublishTarget, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft, SetAttributes,
-    SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
+    PublishTarget, QueryRoute, RemoveXattr, RenewDraft, ReserveFiles, ReserveName, SaveDraft,
+    SetAttributes, SetLocks, SetXattr, ShardChange as C, ShardQuery as Q, ShardRequest, UnlinkFile,
 };
 use eggs_proto::{
     AccessRight, Cookie, InodeId, Name, NewAttributes, Ownership, SpecialKind, server_change,
@@ -126,16 +126,18 @@ fn is_for_writers(lock: &LockRange) -> bool {
 /// What a request to a shard needs.
 pub fn of_shard(request: &ShardRequest) -> Vec<AccessNeed> {
     match request {
-        ShardRequest::Query(query)
-        | ShardRequest::QueryAny(query)
-        | ShardRequest::QueryPlaced { query, .. } => of_query(query),
-        ShardRequest::Change { change, .. } | ShardRequest::ChangePlaced { change, .. } => {
-            of_change(change)
+        ShardRequest::Change {
+            client: Some(_), ..
         }
+        | ShardRequest::Query {
+            route: QueryRoute::LoanHolder(_),
+            ..
+        } => vec![Unrestricted],
+        ShardRequest::Query { query, .. } => of_query(query),
+        ShardRequest::Change { change, .. } => of_change(change),
         ShardRequest::Lease(LeaseRequest { dir, .. }) => inside(*dir, List),
         // Only the owner of drafts knows its number.
         ShardRequest::AwaitRecall(_) => Vec::new(),
-        ShardRequest::ChangeFor { .. } | ShardRequest::QueryLent { .. } => vec![Unrestricted],
     }
 }
 
@@ -146,7 +148,7 @@ fn of_query(query: &Q) -> Vec<AccessNeed> {
         Q::List { dir, .. } | Q::Snapshots { dir, .. } => inside(*dir, List),
         // The shard leaves out the values of files that the client may not read.
         Q::ListSorted(listing) => inside(listing.dir, List),
-        Q::Directory { dir } | Q::DirectoryAtLevel { dir, .. } => vec![Directory(*dir, Read)],
+        Q::Directory { dir } => vec![Directory(*dir, Read)],
         // The shard leaves out values of extended attributes that the client may not read.
         Q::Stat { inode } | Q::ReadLink { inode } | Q::ListXattrs { inode } => {
             vec![Inode(*inode, InodeUse::Attributes, None)]
@@ -304,14 +306,12 @@ pub fn of_cdc(request: &CdcRequest) -> Vec<AccessNeed> {
 pub const fn permits_block(request: &BlockRequest) -> bool {
     match request {
         // They need a certificate of a shard, or the checksum that only a shard tells.
-        BlockRequest::Write { .. } | BlockRequest::Erase { .. } | BlockRequest::ReadKnown { .. } => {
-            true
-        }
+        BlockRequest::Write { .. } | BlockRequest::Erase { .. } => true,
+        BlockRequest::Read { checksum, .. } => checksum.is_some(),
         // The service checks the block itself, and answers the same in any case.
         BlockRequest::Report { .. } => true,
-        BlockRequest::Read { .. }
-        // It tells the checksum.
-        | BlockRequest::Check { .. }
+        // It returns the checksum.
+        BlockRequest::Check { .. }
         | BlockRequest::List { .. }
         | BlockRequest::Locate { .. }
         | BlockRequest::Describe { .. }

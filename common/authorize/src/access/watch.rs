@@ -8,8 +8,7 @@ use eggs_cluster::{ClusterClient, Deadline, GroupError};
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{DirectoryInfo, FilePlace, HeldInode, ShardQuery, ShardReply};
 use eggs_proto::{
-    CallError, CallResult, ClientIdentity, Cookie, DEPTH_MAX, FeatureLevel, InodeId, Policy,
-    PolicyKind,
+    CallError, CallResult, ClientIdentity, Cookie, DEPTH_MAX, InodeId, Policy, PolicyKind,
 };
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -116,7 +115,6 @@ impl AccessWatch {
     pub async fn make_root(
         &self,
         mut root: DirectoryInfo,
-        level: FeatureLevel,
         deadline: Deadline,
     ) -> CallResult<DirectoryInfo> {
         let mut dir = std::mem::replace(&mut root.parent, root.attributes.inode);
@@ -124,12 +122,7 @@ impl AccessWatch {
             .map(|own| (own.kind(), own))
             .collect();
         for _ in 0..DEPTH_MAX {
-            // Shards of the first level do not know the other query.
-            let query = if level == FeatureLevel::FIRST {
-                ShardQuery::Directory { dir }
-            } else {
-                ShardQuery::DirectoryAtLevel { dir, level }
-            };
+            let query = ShardQuery::Directory { dir };
             let answer = ask_shard(&self.cluster, &query, deadline).await;
             let Ok(ShardReply::Directory(info)) = answer.map_err(unknown)? else {
                 break;

@@ -28,6 +28,9 @@ pub enum BlockRequest {
         page: u32,
         /// Number of pages, at least 1; the range must lie within the block.
         pages: u32,
+        /// The checksum of the whole block, which restricted clients have to send. It proves that
+        /// a shard has let them see the extent.
+        checksum: Option<Checksum>,
     },
     /// Erases a block. Succeeds if it is gone. → `Erased`
     Erase {
@@ -73,20 +76,6 @@ pub enum BlockRequest {
     Damaged {
         /// One of its services.
         service: BlockServiceId,
-    },
-    /// Like `Read`, and the only read for restricted clients. They know the checksum only if a
-    /// shard let them see the extent. → `Pages`
-    ReadKnown {
-        /// The service.
-        service: BlockServiceId,
-        /// The block.
-        block: BlockId,
-        /// Checksum over the whole block.
-        checksum: Checksum,
-        /// First page.
-        page: u32,
-        /// Number of pages, as for `Read`.
-        pages: u32,
     },
     /// Where blocks lie on their disk. Servers only. → `Positions`
     Locate {

@@ -11,16 +11,15 @@ use crate::{bytes_of, hex};
 fn blocks() {
     let (service, block) = (SERVICE, BLOCK);
     pin!(
-        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, ReadKnown, Locate, Describe, StoreForwards, ReadForwards],
+        BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards],
         [
             BlockRequest::Write { facts: FACTS, expiry: Time(1), certificate: TAG },
-            BlockRequest::Read { service, block, page: 1, pages: 2 },
+            BlockRequest::Read { service, block, page: 1, pages: 2, checksum: Some(Checksum(11)) },
             BlockRequest::Erase { facts: FACTS, write_expiry: Time(1), certificate: TAG },
             BlockRequest::Check { service, block },
             BlockRequest::List { service, after: Some(BLOCK), limit: 1 },
             BlockRequest::Report { service, block, file: FILE, offset: 1 },
             BlockRequest::Damaged { service },
-            BlockRequest::ReadKnown { service, block, checksum: Checksum(11), page: 1, pages: 2 },
             BlockRequest::Locate { service, blocks: vec![block] },
             BlockRequest::Describe { service, blocks: vec![block] },
             BlockRequest::StoreForwards { service, forwards: vec![crate::values::forward()] },

@@ -37,7 +37,7 @@ fn refusals() {
             Refusal::Forbidden,
             Refusal::Invalid(argument),
             Refusal::Unsupported,
-            Refusal::BadPolicy(BadPolicyWire::Rows),
+            Refusal::BadPolicy(BadPolicy::Rows),
             Refusal::Changed,
             Refusal::NoSnapshot,
             Refusal::NoAttribute,
@@ -127,8 +127,8 @@ fn refusals() {
         "#]]
     );
     pin!(
-        BadPolicyWire[Rows, Scheme, Size],
-        [BadPolicyWire::Rows, BadPolicyWire::Scheme, BadPolicyWire::Size],
+        BadPolicy[Rows, Scheme, Size],
+        [BadPolicy::Rows, BadPolicy::Scheme, BadPolicy::Size],
         expect![[r#"
             Rows 00
             Scheme 01

@@ -5,9 +5,9 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CommittedFile, DirectoryInfo, DirectoryOutcome, FilePlace, GarbageBlock, JobProgress,
     LeaseRequest, ListEntry, LockPurpose, LockedDentry, NewDentry, NewTransient, PlacedBlock,
-    RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace, ShardCall, ShardChange,
-    ShardQuery, ShardReply, ShardRequest, SharedExtents, Snapshot, StartedFile, TransientInfo,
-    Usage,
+    QueryRoute, RecallId, RecallRequest, ReleaseAction, RemoveDirectory, Replace, ShardCall,
+    ShardChange, ShardQuery, ShardReply, ShardRequest, SharedExtents, Snapshot, StartedFile,
+    TransientInfo, Usage,
 };
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::*;
@@ -188,31 +188,21 @@ fn shard_replies() {
 #[test]
 fn parts_of_shard_messages() {
     pin!(
-        ShardRequest[
-            Query, Change, QueryAny, ChangeFor, Lease, AwaitRecall, QueryPlaced, ChangePlaced,
-            QueryLent,
-        ],
+        ShardRequest[Query, Change, Lease, AwaitRecall],
         [
-            ShardRequest::Query(ShardQuery::Usage),
-            ShardRequest::Change { id: ID, change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }) },
-            ShardRequest::QueryAny(ShardQuery::Usage),
-            ShardRequest::ChangeFor {
-                client: 8,
+            ShardRequest::Query {
+                route: QueryRoute::Leader,
+                place: Some(FilePlace::Name(EntryName { dir: DIR, name: name() })),
+                query: ShardQuery::Usage,
+            },
+            ShardRequest::Change {
                 id: ID,
+                client: None,
+                place: Some(FilePlace::Writer(COOKIE)),
                 change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }),
             },
             ShardRequest::Lease(LeaseRequest { client: 8, dir: DIR, known: 9, names_max: 10, detail: shard::LeaseDetail::Extents, recall_owner: Some(11) }),
             ShardRequest::AwaitRecall(RecallRequest { owner: 8, answered: Some(RecallId(7)) }),
-            ShardRequest::QueryPlaced {
-                place: FilePlace::Name(EntryName { dir: DIR, name: name() }),
-                query: ShardQuery::Usage,
-            },
-            ShardRequest::ChangePlaced {
-                place: FilePlace::Writer(COOKIE),
-                id: ID,
-                change: ShardChange::RemoveDirectory(RemoveDirectory { dir: DIR }),
-            },
-            ShardRequest::QueryLent { holder: 8, query: ShardQuery::Usage },
         ],
         expect![[r#"
             Query 000c
@@ -225,6 +215,11 @@ fn parts_of_shard_messages() {
             ChangePlaced 0701040607158184808080808004
             QueryLent 08080c
         "#]]
+    );
+    pin!(
+        QueryRoute[Leader, AnyReplica, LoanHolder],
+        [QueryRoute::Leader, QueryRoute::AnyReplica, QueryRoute::LoanHolder(8)],
+        expect![[""]]
     );
     pin!(
         Replace[Never, Files, Exchange],
@@ -284,7 +279,7 @@ fn parts_of_shard_messages() {
             Moved 028184808080808004
         "#]]
     );
-    let request = ShardRequest::Query(ShardQuery::Usage);
+    let request = ShardRequest::query(QueryRoute::Leader, ShardQuery::Usage);
     let call = ShardCall {
         shard: ShardId(200),
         request,

@@ -39,7 +39,7 @@ fn shard_queries() {
         ShardQuery[
             Lookup, Stat, List, ReadLink, Extents, Directory, Snapshots, VisitTransients,
             VisitDirectories, VisitFiles, VisitGarbage, FilesOnService, Usage, Walk, GetXattr, ListXattrs,
-            Audit, Tree, AuditTrees, DirectoryAtLevel, TestLock,
+            Audit, Tree, AuditTrees, TestLock,
             Owners, ListSorted, VisitSnapshotDirectories,
         ],
         [
@@ -62,7 +62,6 @@ fn shard_queries() {
             ShardQuery::Audit { after: Some(AuditCursor(vec![1, 2])), limit },
             ShardQuery::Tree { dir: DIR },
             ShardQuery::AuditTrees { after: Some(TreeCursor::Child(DIR, FILE)), limit: 1 },
-            ShardQuery::DirectoryAtLevel { dir: DIR, level: eggs_proto::FeatureLevel(2) },
             ShardQuery::TestLock { file: FILE, client: 1, wanted: LOCK },
             ShardQuery::Owners { file: FILE },
             ShardQuery::ListSorted(shard::SortedListing {
@@ -95,7 +94,6 @@ fn shard_queries() {
             Audit 100102010201
             Tree 118184808080808004
             AuditTrees 1201018184808080808004818680808080800801
-            DirectoryAtLevel 13818480808080800402
             TestLock 1481868080808080080101020301
             Owners 158186808080808008
             ListSorted 168184808080808004010101020103752e7801

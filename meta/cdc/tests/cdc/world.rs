@@ -76,9 +76,7 @@ impl World {
 
     /// Sends a change to its shard, as a server.
     pub fn send(&mut self, call: &ShardCall) -> CallResult<ShardReply> {
-        let (ShardRequest::Change { id, change } | ShardRequest::ChangeFor { id, change, .. }) =
-            call.request.clone()
-        else {
+        let ShardRequest::Change { id, change, .. } = call.request.clone() else {
             panic!("steps are changes")
         };
         let shard = call.shard;
@@ -108,7 +106,7 @@ impl World {
     ) -> Result<ShardReply, Refusal> {
         let change = change.into();
         let id = self.next_id();
-        let request = ShardRequest::Change { id, change };
+        let request = ShardRequest::change(id, change);
         refusal_only(self.send(&ShardCall { shard, request }))
     }
 

@@ -7,11 +7,12 @@ use eggs_host::not_read;
 use eggs_machine::StoreRead;
 use eggs_proto::settings::RateLimits;
 use eggs_proto::shard::{
-    DirectoryInfo, HeldInode, ShardCall, ShardQuery, ShardReply, ShardRequest, SortedPage,
+    DirectoryInfo, HeldInode, QueryRoute, ShardCall, ShardQuery, ShardReply, ShardRequest,
+    SortedPage,
 };
 use eggs_proto::{
-    AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, FeatureLevel,
-    GroupId, InodeId, Ownership, Refusal, ShardId, decode_request,
+    AccessProblem, AccessRight, CallError, CallResult, ClientIdentity, Cookie, GroupId, InodeId,
+    Ownership, Refusal, ShardId, decode_request,
 };
 use eggs_raft::{Group, Node};
 use eggs_rpc::Peer;
@@ -51,9 +52,7 @@ impl ShardService {
         }
         match self.answer_audited(node, peer, caller, body).await? {
             ShardReply::Directory(info) => {
-                let info = self
-                    .as_root(identity, info, level_of(&call), deadline)
-                    .await?;
+                let info = self.as_root(identity, info, deadline).await?;
                 Ok(ShardReply::Directory(info))
             }
             // The next request of the client shows whether it may search the next directory.
@@ -89,16 +88,10 @@ impl ShardService {
             return permitted.await.map_err(|_| not_leader);
         }
         let place = match &call.request {
-            ShardRequest::QueryPlaced { place, .. } | ShardRequest::ChangePlaced { place, .. } => {
-                Some(place)
+            ShardRequest::Query { place, .. } | ShardRequest::Change { place, .. } => {
+                place.as_ref()
             }
-            ShardRequest::Query(_)
-            | ShardRequest::QueryAny(_)
-            | ShardRequest::QueryLent { .. }
-            | ShardRequest::Change { .. }
-            | ShardRequest::ChangeFor { .. }
-            | ShardRequest::Lease(_)
-            | ShardRequest::AwaitRecall(_) => None,
+            ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) => None,
         };
         let needs = needs::of_shard(&call.request);
         if needs
@@ -127,7 +120,11 @@ impl ShardService {
     ) -> CallResult<()> {
         // Each process enforces limits by itself, so followers would multiply them. Values of
         // extended attributes need a second check.
-        let is_for_any_replica = matches!(&call.request, ShardRequest::QueryAny(query) if !matches!(query, ShardQuery::ListXattrs { .. }));
+        let is_for_any_replica = matches!(
+            &call.request,
+            ShardRequest::Query { route: QueryRoute::AnyReplica, query, .. }
+                if !matches!(query, ShardQuery::ListXattrs { .. })
+        );
         if !is_for_any_replica || self.cluster.limits(identity) != RateLimits::default() {
             return Err(CallError::Forbidden);
         }
@@ -167,12 +164,10 @@ impl ShardService {
         identity: &ClientIdentity,
         call: &ShardCall,
     ) -> CallResult<bool> {
-        let (ShardRequest::Query(ShardQuery::ListXattrs { inode })
-        | ShardRequest::QueryAny(ShardQuery::ListXattrs { inode })
-        | ShardRequest::QueryPlaced {
+        let ShardRequest::Query {
             query: ShardQuery::ListXattrs { inode },
             ..
-        }) = &call.request
+        } = &call.request
         else {
             return Ok(false);
         };
@@ -190,14 +185,13 @@ impl ShardService {
         &self,
         identity: &ClientIdentity,
         info: DirectoryInfo,
-        level: FeatureLevel,
         deadline: Deadline,
     ) -> CallResult<DirectoryInfo> {
         let dir = info.attributes.inode;
         if info.parent == dir || !identity.grants(dir, AccessRight::Read) {
             return Ok(info);
         }
-        self.access.make_root(info, level, deadline).await
+        self.access.make_root(info, deadline).await
     }
 }
 
@@ -210,16 +204,4 @@ fn hide_unreadable_values(identity: &ClientIdentity, page: &mut SortedPage) {
             entry.xattr = None;
         }
     }
-}
-
-/// The level whose policies the client can read.
-const fn level_of(call: &ShardCall) -> FeatureLevel {
-    if let ShardRequest::Query(query)
-    | ShardRequest::QueryAny(query)
-    | ShardRequest::QueryPlaced { query, .. } = &call.request
-        && let ShardQuery::DirectoryAtLevel { level, .. } = query
-    {
-        return *level;
-    }
-    FeatureLevel::FIRST
 }

@@ -24,17 +24,14 @@ impl ShardService {
         }
         let ShardCall { shard, request } = decode_request(body)?;
         let change = match &request {
-            ShardRequest::Change { id, change } | ShardRequest::ChangePlaced { id, change, .. } => {
-                AuditedChange::of_shard(*id, change)
-            }
             // The CDC logs its transactions itself.
-            ShardRequest::ChangeFor { .. }
-            | ShardRequest::Query(_)
-            | ShardRequest::QueryAny(_)
-            | ShardRequest::QueryPlaced { .. }
-            | ShardRequest::QueryLent { .. }
-            | ShardRequest::Lease(_)
-            | ShardRequest::AwaitRecall(_) => None,
+            ShardRequest::Change {
+                client: Some(_), ..
+            } => None,
+            ShardRequest::Change { id, change, .. } => AuditedChange::of_shard(*id, change),
+            ShardRequest::Query { .. } | ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) => {
+                None
+            }
         };
         let Some(change) = change else {
             let reply = answer.await?;

@@ -59,11 +59,11 @@ impl ShardService {
 /// The verb and the inode of a request that returned content or names.
 fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
     let query = match request {
-        ShardRequest::Query(query)
-        | ShardRequest::QueryAny(query)
-        | ShardRequest::QueryLent { query, .. }
-        | ShardRequest::QueryPlaced { query, .. } => query,
-        ShardRequest::Change { change, .. } | ShardRequest::ChangePlaced { change, .. } => {
+        ShardRequest::Query { query, .. } => query,
+        ShardRequest::Change {
+            client: Some(_), ..
+        } => return None,
+        ShardRequest::Change { change, .. } => {
             // A copy that shares blocks gives the content away without a read.
             let ShardChange::ShareExtents(copy) = change else {
                 return None;
@@ -71,7 +71,7 @@ fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
             return Some(("read", copy.from));
         }
         // No client gets a lease of an audited directory.
-        ShardRequest::Lease(_) | ShardRequest::ChangeFor { .. } | ShardRequest::AwaitRecall(_) => {
+        ShardRequest::Lease(_) | ShardRequest::AwaitRecall(_) => {
             return None;
         }
     };
@@ -96,7 +96,6 @@ fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
         | Q::Audit { .. }
         | Q::Tree { .. }
         | Q::AuditTrees { .. }
-        | Q::DirectoryAtLevel { .. }
         | Q::TestLock { .. }
         | Q::Owners { .. } => None,
     }

@@ -45,7 +45,7 @@ impl ShardPeers {
                 .change_in_turn(&group, shard, caller, by, (id, change))
                 .await;
         }
-        let request = ShardRequest::Change { id, change };
+        let request = ShardRequest::change(id, change);
         self.ask(&ShardCall { shard, request }).await
     }
 

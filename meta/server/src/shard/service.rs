@@ -8,7 +8,7 @@ use eggs_authorize::access::AccessWatch;
 use eggs_authorize::{QuotaWatch, RetentionWatch};
 use eggs_cluster::ClusterClient;
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{LeaseDetail, ShardCall, ShardReply, ShardRequest};
+use eggs_proto::shard::{LeaseDetail, QueryRoute, ShardCall, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, MessageKind, decode_request};
 use eggs_raft::Node;
 use eggs_rpc::{ActivityMeter, MetadataOperation, Peer, Reply, Request};
@@ -108,35 +108,29 @@ impl ShardService {
         name_request(request.kind());
         let began = Instant::now();
         let (answer, operation) = match request {
-            ShardRequest::Query(query) | ShardRequest::QueryPlaced { query, .. } => {
-                let sender = QuerySender::Peer(caller.origin);
-                let answer = self.query(&group, shard, (caller, sender), query).await;
+            ShardRequest::Query { route, query, .. } => {
+                let sender = match route {
+                    QueryRoute::Leader => Some(QuerySender::Peer(caller.origin)),
+                    QueryRoute::LoanHolder(holder) => Some(QuerySender::Holder(holder)),
+                    QueryRoute::AnyReplica => None,
+                };
+                let answer = match sender {
+                    Some(sender) => self.query(&group, shard, (caller, sender), query).await,
+                    None => self.query_any_replica(&group, shard, caller, query).await,
+                };
                 (answer, MetadataOperation::Query)
             }
-            ShardRequest::QueryLent { holder, query } => {
-                let by = (caller, QuerySender::Holder(holder));
-                let answer = Box::pin(self.query(&group, shard, by, query)).await;
-                (answer, MetadataOperation::Query)
+            ShardRequest::Change { client, .. }
+                if client.is_some() && caller.origin == PeerRole::Client =>
+            {
+                (Err(CallError::Forbidden), MetadataOperation::Change)
             }
-            ShardRequest::QueryAny(query) => {
-                let answer = self.query_any_replica(&group, shard, caller, query).await;
-                (answer, MetadataOperation::Query)
-            }
-            ShardRequest::Change { id, change } | ShardRequest::ChangePlaced { id, change, .. } => {
-                let by = id.client;
+            ShardRequest::Change {
+                id, client, change, ..
+            } => {
+                let by = client.unwrap_or(id.client);
                 let answer = self.change_in_turn(&group, shard, caller, by, (id, change));
                 (answer.await, MetadataOperation::Change)
-            }
-            ShardRequest::ChangeFor { client, id, change } => {
-                let answer = match caller.origin {
-                    PeerRole::Server => {
-                        let change = (id, change);
-                        self.change_in_turn(&group, shard, caller, client, change)
-                            .await
-                    }
-                    PeerRole::Client => Err(CallError::Forbidden),
-                };
-                (answer, MetadataOperation::Change)
             }
             ShardRequest::Lease(mut wanted) => {
                 if caller.is_restricted {

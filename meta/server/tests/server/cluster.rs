@@ -12,7 +12,7 @@ use eggs_proto::registry::{
     ConfirmName, GetMap, GetSettings, ListIdentities, RegistryCall, RegistryReply, RegistryRequest,
 };
 use eggs_proto::settings::ClusterSettings;
-use eggs_proto::shard::{ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::shard::{QueryRoute, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest};
 use eggs_proto::upgrade::Admission;
 use eggs_proto::{
     CallError, CallResult, ClientIdentity, ClusterMap, Epoch, FeatureLevel, GroupInfo, InodeId,
@@ -290,7 +290,7 @@ impl Cluster {
     ) -> Result<ShardReply, Refusal> {
         let change = change.into();
         let id = self.next_id();
-        let request = ShardRequest::Change { id, change };
+        let request = ShardRequest::change(id, change);
         self.shard(dir.shard(), request).await
     }
 
@@ -323,7 +323,10 @@ impl Cluster {
             name: entry.name.clone(),
         };
         let shard = entry.dir.shard();
-        match self.shard(shard, ShardRequest::Query(query)).await? {
+        match self
+            .shard(shard, ShardRequest::query(QueryRoute::Leader, query))
+            .await?
+        {
             ShardReply::Dentry(dentry) => Ok(dentry.inode),
             other => panic!("{other:?}"),
         }

@@ -5,8 +5,8 @@ use std::time::Instant;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CreateTransient, DraftFate, DraftTerms, EndDraft, LastContent, LeaseDetail, LeaseRequest,
-    NewContent, NewTransient, RecallId, RecallRequest, SaveDraft, ShardCall, ShardQuery,
-    ShardReply, ShardRequest,
+    NewContent, NewTransient, QueryRoute, RecallId, RecallRequest, SaveDraft, ShardCall,
+    ShardQuery, ShardReply, ShardRequest,
 };
 use eggs_proto::{CallError, InodeId, MessageKind, NewAttributes, Refusal, encode};
 
@@ -79,7 +79,7 @@ async fn a_lookup_recalls_a_draft_and_finds_its_file() {
         let (file, id, change) = (end.file, c.next_id(), end.into());
         let owner = async {
             answered = poll(&c, answered).await;
-            let end = ShardRequest::Change { id, change };
+            let end = ShardRequest::change(id, change);
             c.shard(ROOT.shard(), end).await.unwrap();
         };
         let (found, ()) = tokio::join!(c.lookup(&place), owner);
@@ -97,7 +97,7 @@ async fn followers_send_a_query_that_meets_a_draft_to_the_leader() {
     let place = at(ROOT, "f");
     save_new(&mut c, &place).await;
     let (dir, name, shard) = (ROOT, place.name, ROOT.shard());
-    let request = ShardRequest::QueryAny(ShardQuery::Lookup { dir, name });
+    let request = ShardRequest::query(QueryRoute::AnyReplica, ShardQuery::Lookup { dir, name });
     let body = encode(&ShardCall { shard, request });
     let began = Instant::now();
     loop {

@@ -8,8 +8,8 @@ use eggs_proto::cdc::{CdcOperation, CdcRequest};
 use eggs_proto::shard::{
     ClearPolicy, CommitContent, ContentChange, CreateFile, CreateSymlink, CreateTransient,
     DirectoryInfo, FilePlace, LeaseDetail, LeaseRequest, LockKind, LockRange, LockSpace, NewDentry,
-    RenameDentry, Replace, ReserveFiles, SetAttributes, SetLocks, SetXattr, ShardChange,
-    ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile,
+    QueryRoute, RenameDentry, Replace, ReserveFiles, SetAttributes, SetLocks, SetXattr,
+    ShardChange, ShardQuery as Q, ShardReply, ShardRequest, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{
     AccessRight, AttributeChange, CallError, ClientIdentity, Cookie, IdentityRoot, InodeId,
@@ -84,7 +84,8 @@ pub fn lock(file: InodeId, space: LockSpace, kind: LockKind) -> SetLocks {
 }
 
 pub async fn query(c: &Cluster, shard: ShardId, query: Q) -> Result<ShardReply, Refusal> {
-    c.shard(shard, ShardRequest::Query(query)).await
+    c.shard(shard, ShardRequest::query(QueryRoute::Leader, query))
+        .await
 }
 
 pub fn is_denied<T: std::fmt::Debug>(answer: Result<T, Refusal>, what: &str) {
@@ -122,10 +123,6 @@ fn reads(dir: InodeId, file: InodeId) -> Vec<Q> {
         Q::List { dir, after, limit },
         list_sorted(dir),
         Q::Directory { dir },
-        Q::DirectoryAtLevel {
-            dir,
-            level: eggs_proto::FeatureLevel(2),
-        },
         Q::Snapshots {
             dir,
             after: None,
@@ -210,7 +207,7 @@ fn changes(dir: InodeId, file: InodeId) -> Vec<ShardChange> {
 async fn followers_answer_reads(c: &Cluster, dir: InodeId) {
     let call = encode(&eggs_proto::shard::ShardCall {
         shard: dir.shard(),
-        request: ShardRequest::QueryAny(list_sorted(dir)),
+        request: ShardRequest::query(QueryRoute::AnyReplica, list_sorted(dir)),
     });
     let began = Instant::now();
     for address in c.shards.values() {
@@ -229,7 +226,7 @@ async fn followers_answer_reads(c: &Cluster, dir: InodeId) {
 async fn no_replica_answers_reads(c: &Cluster, dir: InodeId) {
     let call = encode(&eggs_proto::shard::ShardCall {
         shard: dir.shard(),
-        request: ShardRequest::QueryAny(list_sorted(dir)),
+        request: ShardRequest::query(QueryRoute::AnyReplica, list_sorted(dir)),
     });
     for address in c.shards.values() {
         let answer = c.ask(*address, MessageKind::Shard, call.clone()).await;
@@ -276,7 +273,9 @@ async fn only_the_roots_of_an_identity_are_accessible() {
             };
             let text = format!("{asked:?}");
             is_denied(query(&c, shard, asked.clone()).await, &text);
-            let anywhere = c.shard(shard, ShardRequest::QueryAny(asked)).await;
+            let anywhere = c
+                .shard(shard, ShardRequest::query(QueryRoute::AnyReplica, asked))
+                .await;
             is_denied(anywhere, &text);
         }
     }
@@ -426,7 +425,11 @@ async fn files_from_other_shards_need_a_place_below_a_root() {
 
     let stat = Q::Stat { inode: file };
     is_denied(query(&c, file.shard(), stat.clone()).await, "no place");
-    let placed = |place, query| ShardRequest::QueryPlaced { place, query };
+    let placed = |place, query| ShardRequest::Query {
+        route: QueryRoute::Leader,
+        place: Some(place),
+        query,
+    };
     let here = FilePlace::Name(at(away, "f"));
     let found = c
         .shard(file.shard(), placed(here.clone(), stat.clone()))
@@ -462,9 +465,10 @@ async fn files_from_other_shards_need_a_place_below_a_root() {
             mode: Some(0o600),
             ..AttributeChange::default()
         };
-        let changed = ShardRequest::ChangePlaced {
-            place: here.clone(),
+        let changed = ShardRequest::Change {
             id: c.next_id(),
+            client: None,
+            place: Some(here.clone()),
             change: SetAttributes {
                 inode: file,
                 change,

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::{CdcOperation, EntryName};
 use eggs_proto::shard::{
-    DiscardVersion, FilePlace, MarkDeleted, MarkerKind, Replace, SetAttributes, ShardQuery as Q,
-    ShardReply, ShardRequest, Snapshot, UndeleteFile, UnlinkFile,
+    DiscardVersion, FilePlace, MarkDeleted, MarkerKind, QueryRoute, Replace, SetAttributes,
+    ShardQuery as Q, ShardReply, ShardRequest, Snapshot, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{AccessRight, AttributeChange, InodeId, Refusal, Time};
 
@@ -146,11 +146,12 @@ fn uses(file: InodeId, place: &EntryName) -> Vec<ShardRequest> {
         .into_iter()
         .flat_map(|query| {
             let place = place.clone();
-            let placed = ShardRequest::QueryPlaced {
-                place,
+            let placed = ShardRequest::Query {
+                route: QueryRoute::Leader,
+                place: Some(place),
                 query: query.clone(),
             };
-            [ShardRequest::Query(query), placed]
+            [ShardRequest::query(QueryRoute::Leader, query), placed]
         })
         .collect()
 }

@@ -2,7 +2,8 @@
 
 use eggs_proto::shard::{
     AddInline, CreateFile, CreateTransient, DetachDirectory, LastContent, NewDentry, NewTransient,
-    Publish, PublishTarget, Replace, ShardCall, ShardChange, ShardQuery, ShardReply, ShardRequest,
+    Publish, PublishTarget, QueryRoute, Replace, ShardCall, ShardChange, ShardQuery, ShardReply,
+    ShardRequest,
 };
 use eggs_proto::{
     CallError, CallResult, InodeId, InodeKind, MessageKind, ProcessRole, Refusal, ShardId,
@@ -80,7 +81,7 @@ async fn link_a_transient_file(c: &mut Cluster) {
     });
     let linked = c.change(ROOT, link).await.unwrap();
     assert!(matches!(linked, ShardReply::Linked(NewDentry { inode, .. }) if inode == file));
-    let query = ShardRequest::Query(ShardQuery::Stat { inode: file });
+    let query = ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode: file });
     let stat = c.shard(ROOT.shard(), query).await.unwrap();
     assert!(matches!(stat, ShardReply::Attributes(a) if a.size == 10));
 }
@@ -96,7 +97,7 @@ async fn every_replica_answers_reads(c: &mut Cluster) {
         };
         let call = ShardCall {
             shard: ROOT.shard(),
-            request: ShardRequest::QueryAny(query),
+            request: ShardRequest::query(QueryRoute::AnyReplica, query),
         };
         for address in c.shards.values() {
             let answer: CallResult<ShardReply> = c
@@ -117,7 +118,7 @@ async fn every_replica_answers_reads(c: &mut Cluster) {
 async fn a_retry_gets_the_first_answer(c: &mut Cluster) {
     let id = c.next_id();
     let change = create_file("retried");
-    let request = ShardRequest::Change { id, change };
+    let request = ShardRequest::change(id, change);
     let first = c.shard(ROOT.shard(), request.clone()).await.unwrap();
     let second = c.shard(ROOT.shard(), request).await.unwrap();
     assert_eq!(first, second);
@@ -137,7 +138,7 @@ async fn nonsense_is_refused(c: &mut Cluster) {
     }
     let call = ShardCall {
         shard: ShardId(7),
-        request: ShardRequest::Query(ShardQuery::Stat { inode: ROOT }),
+        request: ShardRequest::query(QueryRoute::Leader, ShardQuery::Stat { inode: ROOT }),
     };
     for (kind, error) in [
         (MessageKind::Raft, CallError::Forbidden),
@@ -147,7 +148,7 @@ async fn nonsense_is_refused(c: &mut Cluster) {
         assert_eq!(answer, Err(error), "{kind:?}");
     }
     let elsewhere = InodeId::new(InodeKind::Directory, ShardId(9), 1);
-    let wrong = ShardRequest::Query(ShardQuery::Directory { dir: elsewhere });
+    let wrong = ShardRequest::query(QueryRoute::Leader, ShardQuery::Directory { dir: elsewhere });
     let answer = c.shard(ShardId(7), wrong).await;
     assert_eq!(answer, Err(Refusal::WrongShard));
     let of_the_coordinator = DetachDirectory {

@@ -4,7 +4,9 @@
 use std::time::{Duration, Instant};
 
 use eggs_proto::cdc::CdcOperation;
-use eggs_proto::shard::{CreateFile, Replace, ShardChange, ShardQuery, ShardReply, ShardRequest};
+use eggs_proto::shard::{
+    CreateFile, QueryRoute, Replace, ShardChange, ShardQuery, ShardReply, ShardRequest,
+};
 use eggs_proto::tree::{TreeSums, TreeTotals};
 use eggs_proto::{InodeId, ProcessRole};
 
@@ -25,7 +27,7 @@ fn create(dir: InodeId, name: &str) -> ShardChange {
 }
 
 async fn tree(c: &Cluster, dir: InodeId) -> TreeTotals {
-    let query = ShardRequest::Query(ShardQuery::Tree { dir });
+    let query = ShardRequest::query(QueryRoute::Leader, ShardQuery::Tree { dir });
     match c.shard(dir.shard(), query).await {
         Ok(ShardReply::Tree(totals)) => totals,
         other => panic!("{other:?}"),

@@ -132,7 +132,7 @@ impl PendingRequest {
         subjects.any(|subject| matches!(subject, DraftSubject::Loan(_)))
     }
 
-    /// A change for `client`: the one in its request id, or the one that `ChangeFor` names.
+    /// A change for `client`: the one in its request id, or the one for which the CDC acts.
     ///
     /// `leads_since` must not be earlier than the election of this leader.
     pub fn change(
@@ -293,7 +293,6 @@ fn subject_of(query: &Q, reply: Option<&ShardReply>) -> Option<DraftSubject> {
         }
         | Q::ReadLink { .. }
         | Q::Directory { .. }
-        | Q::DirectoryAtLevel { .. }
         | Q::TestLock { .. }
         | Q::Tree { .. }
         | Q::Usage

@@ -1,18 +1,14 @@
 //! The attributes, parent and policies of a directory.
 
+use eggs_proto::InodeId;
 use eggs_proto::shard::{DirectoryInfo, ShardReply};
-use eggs_proto::{FeatureLevel, InodeId};
 
 use crate::records::{DirectoryStatus, InodeRecord};
 use crate::result::OpReply;
 use crate::state::StateReader;
 
-/// Leaves out the policies that a program of this level could not read.
-pub(crate) fn answer(read: StateReader<'_>, dir: InodeId, level: FeatureLevel) -> OpReply {
-    let mut record = read.directory(dir)?;
-    record
-        .policies
-        .retain(|policy| policy.kind().is_known_at(level));
+pub(crate) fn answer(read: StateReader<'_>, dir: InodeId) -> OpReply {
+    let record = read.directory(dir)?;
     Ok(ShardReply::Directory(DirectoryInfo {
         attributes: InodeRecord::Directory(record.clone()).attributes(dir),
         parent: record.parent,

@@ -1,4 +1,4 @@
-//! The record of a snapshot dentry, and its stored form.
+//! The record of a snapshot dentry.
 
 use eggs_proto::shard::SnapshotKind;
 use eggs_proto::{InodeId, ReferenceId, Time};
@@ -8,7 +8,6 @@ use super::DentryTarget;
 
 /// A snapshot dentry: an old version of a name, or a delete marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "SnapshotForm", into = "SnapshotForm")]
 pub struct SnapshotRecord {
     pub(crate) inode: InodeId,
     pub(crate) removed: Time,
@@ -30,98 +29,6 @@ impl SnapshotRecord {
         match self.reference {
             Some(reference) => DentryTarget::Reference(self.inode, reference),
             None => DentryTarget::Inode(self.inode),
-        }
-    }
-}
-
-/// The stored form of a snapshot dentry.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-struct SnapshotForm {
-    inode: InodeId,
-    removed: Time,
-    removed_steady: Time,
-    kind: KindForm,
-    collecting: bool,
-}
-
-/// The kind of a snapshot, whether it owns its inode, and by which reference. Append only.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-enum KindForm {
-    Unowned,
-    Owned,
-    OwnedBy(ReferenceId),
-    Marker,
-    NullMarker,
-    Discarded {
-        owned: bool,
-        reference: Option<ReferenceId>,
-        search_end: Option<Time>,
-    },
-}
-
-impl From<SnapshotRecord> for SnapshotForm {
-    fn from(record: SnapshotRecord) -> Self {
-        let SnapshotRecord {
-            inode,
-            removed,
-            removed_steady,
-            owned,
-            collecting,
-            reference,
-            kind,
-            search_end,
-        } = record;
-        let kind = match kind {
-            SnapshotKind::Version if owned => reference.map_or(KindForm::Owned, KindForm::OwnedBy),
-            SnapshotKind::Version => KindForm::Unowned,
-            SnapshotKind::Marker => KindForm::Marker,
-            SnapshotKind::NullMarker => KindForm::NullMarker,
-            SnapshotKind::Discarded => KindForm::Discarded {
-                owned,
-                reference,
-                search_end,
-            },
-        };
-        Self {
-            inode,
-            removed,
-            removed_steady,
-            kind,
-            collecting,
-        }
-    }
-}
-
-impl From<SnapshotForm> for SnapshotRecord {
-    fn from(form: SnapshotForm) -> Self {
-        let SnapshotForm {
-            inode,
-            removed,
-            removed_steady,
-            kind,
-            collecting,
-        } = form;
-        let (kind, owned, reference, search_end) = match kind {
-            KindForm::Unowned => (SnapshotKind::Version, false, None, None),
-            KindForm::Owned => (SnapshotKind::Version, true, None, None),
-            KindForm::OwnedBy(reference) => (SnapshotKind::Version, true, Some(reference), None),
-            KindForm::Marker => (SnapshotKind::Marker, false, None, None),
-            KindForm::NullMarker => (SnapshotKind::NullMarker, false, None, None),
-            KindForm::Discarded {
-                owned,
-                reference,
-                search_end,
-            } => (SnapshotKind::Discarded, owned, reference, search_end),
-        };
-        Self {
-            inode,
-            removed,
-            removed_steady,
-            owned,
-            collecting,
-            reference,
-            kind,
-            search_end,
         }
     }
 }

@@ -11,6 +11,7 @@ mod http;
 mod lost;
 mod program;
 mod restricted;
+mod rights;
 mod sign_in;
 mod slow;
 mod three;

@@ -21,7 +21,7 @@ use eggs_proto::sign_in::{CodeExchange, TokenHash};
 use eggs_proto::upgrade::ProgramVersion;
 use eggs_proto::{
     AccessRight, ClientIdentity, FeatureLevel, IdentityRoot, InodeId, InodeKind, LevelRange,
-    QuotaLimits, Refusal, RenewalRule, ServiceState, ShardId, StorageClass, Time,
+    NodeId, QuotaLimits, Refusal, RenewalRule, ServiceState, ShardId, StorageClass, Time,
 };
 use eggs_rpc::{Credentials, test_cluster};
 
@@ -59,8 +59,13 @@ async fn issue(replicas: &Replicas, renewal: RenewalRule) -> ClientIdentity {
 
 /// One request of each kind that restricted clients may not send.
 pub fn forbidden() -> Vec<RegistryRequest> {
+    requests_about(blocks(1).0.node)
+}
+
+/// The same requests. Those that name a process name this one.
+pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
     let (member, condition) = blocks(1);
-    let (node, token) = (member.node, TokenHash::of("code"));
+    let token = TokenHash::of("code");
     let limits = QuotaLimits {
         bytes_max: None,
         files_max: None,

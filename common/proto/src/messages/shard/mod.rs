@@ -79,56 +79,66 @@ pub struct ShardCall {
     pub request: ShardRequest,
 }
 
-/// Asks or changes.
+/// A request to a shard. The query or change comes last, so a client can encode it once for all
+/// attempts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(clippy::large_enum_variant)] // lives only between the socket and the machine
 pub enum ShardRequest {
-    /// Linearizable read.
-    Query(ShardQuery),
-    /// Replicated change; a retry carries the same id.
-    Change {
-        /// Names the change.
-        id: RequestId,
-        /// The change.
-        change: ShardChange,
+    /// A linearizable read.
+    Query {
+        /// Which replica answers.
+        route: QueryRoute,
+        /// Where the file is, for the access check of a restricted client.
+        place: Option<FilePlace>,
+        /// The read.
+        query: ShardQuery,
     },
-    /// Linearizable read that any replica may answer: a follower asks the leader how far it has to
-    /// be. Audits are answered by the leader all the same.
-    QueryAny(ShardQuery),
-    /// Servers only: a change that a client asked the CDC for.
-    ChangeFor {
-        /// The client, as in the ids of its changes.
-        client: u64,
-        /// Names the change.
+    /// A replicated change.
+    Change {
+        /// A retry carries the same id, and gets the first reply.
         id: RequestId,
+        /// Servers only: the client for which the CDC sends this step of a transaction.
+        client: Option<u64>,
+        /// Where the file is, for the access check of a restricted client.
+        place: Option<FilePlace>,
         /// The change.
         change: ShardChange,
     },
     /// Asks for a lease of a directory. → `Leased`
     Lease(LeaseRequest),
-    /// Waits until another client meets a draft or loan of the sender. → `Recall`
+    /// Waits until another client needs a draft or loan of the sender. → `Recall`
     AwaitRecall(RecallRequest),
-    /// `Query` about a file, by a restricted client that says where the file is.
-    QueryPlaced {
-        /// Where it is.
-        place: FilePlace,
-        /// The read.
-        query: ShardQuery,
-    },
-    /// `Change` of a file, by a restricted client that says where the file is.
-    ChangePlaced {
-        /// Where it is.
-        place: FilePlace,
-        /// Names the change.
-        id: RequestId,
-        /// The change.
-        change: ShardChange,
-    },
-    /// `Query` by the holder of a loan, which does not recall that loan.
-    QueryLent {
-        /// The holder.
-        holder: u64,
-        /// The read.
-        query: ShardQuery,
-    },
+}
+
+/// Which replica answers a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum QueryRoute {
+    /// The leader.
+    Leader,
+    /// Any replica. A follower first asks the leader for a read index. Only the leader answers the
+    /// queries of fsck.
+    AnyReplica,
+    /// The leader, without recalling the loan that this client holds.
+    LoanHolder(u64),
+}
+
+impl ShardRequest {
+    /// A query without a place.
+    pub const fn query(route: QueryRoute, query: ShardQuery) -> Self {
+        Self::Query {
+            route,
+            place: None,
+            query,
+        }
+    }
+
+    /// The sender's own change, without a place.
+    pub const fn change(id: RequestId, change: ShardChange) -> Self {
+        Self::Change {
+            id,
+            client: None,
+            place: None,
+            change,
+        }
+    }
 }

@@ -58,7 +58,7 @@ pub enum ShardQuery {
         /// has another one by now, and this one is gone.
         version: Option<InodeId>,
     },
-    /// Facts that only directories have, with the policies of level 1. → `Directory`
+    /// The parent, policies and attributes of a directory. → `Directory`
     Directory {
         /// The directory.
         dir: InodeId,
@@ -150,13 +150,6 @@ pub enum ShardQuery {
         after: Option<TreeCursor>,
         /// Most directories and most children, at most `LIST_ENTRIES_MAX`.
         limit: u32,
-    },
-    /// Like `Directory`, with all policies that a level has. Since level 2. → `Directory`
-    DirectoryAtLevel {
-        /// The directory.
-        dir: InodeId,
-        /// The newest level that the sender can read.
-        level: crate::FeatureLevel,
     },
     /// A lock of another client that conflicts with this one. → `LockConflict`
     TestLock {

@@ -19,15 +19,12 @@ use c_source::{CSource, CodecUse};
 const SENT: &[(&str, &str)] = &[
     ("RegistryRequest", "GetMap"),
     ("RegistryCall", ""),
-    ("BlockRequest", "Read ReadKnown Write"),
-    (
-        "ShardRequest",
-        "Query Change AwaitRecall QueryPlaced ChangePlaced",
-    ),
+    ("BlockRequest", "Read Write"),
+    ("ShardRequest", "Query Change AwaitRecall"),
     ("ShardCall", ""),
     (
         "ShardQuery",
-        "Lookup Stat List ReadLink Extents DirectoryAtLevel GetXattr ListXattrs TestLock",
+        "Lookup Stat List ReadLink Extents Directory GetXattr ListXattrs TestLock",
     ),
     (
         "ShardChange",
@@ -76,7 +73,7 @@ fn the_kernel_codec_is_current() {
         )*};
     }
     trace! {
-        FilePlace Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
+        FilePlace QueryRoute Replace XattrMode NewTime StorageClass BlockState ServiceState ExtentBody
         EditPolicy DurabilityPolicy Policy LastContent PublishTarget LockKind LockSpace DraftFate KeepOld
         ContentChange ShardQuery ShardChange ShardRequest ShardCall ShardReply
         CdcOperation CdcRequest CdcReply BlockRequest BlockReply BlockRefusal RegistryRequest

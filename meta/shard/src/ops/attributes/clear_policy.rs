@@ -1,7 +1,7 @@
 //! Removes an overridden policy, so that the directory inherits it again. A repeat succeeds.
 
+use eggs_proto::FileTime;
 use eggs_proto::shard::ClearPolicy;
-use eggs_proto::{Feature, FileTime};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -11,10 +11,6 @@ impl Operation for ClearPolicy {
     type Decision = ();
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Finishes;
-
-    fn feature(&self) -> Option<Feature> {
-        self.kind.feature()
-    }
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         let mut record = state.read().directory(self.dir)?;

@@ -1,7 +1,7 @@
 //! Overrides a policy for a directory and the tree below it.
 
 use eggs_proto::shard::SetPolicy;
-use eggs_proto::{Feature, FileTime, Policy, Refusal};
+use eggs_proto::{FileTime, Policy, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::result::OpResult;
@@ -12,14 +12,8 @@ impl Operation for SetPolicy {
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Finishes;
 
-    fn feature(&self) -> Option<Feature> {
-        self.policy.kind().feature()
-    }
-
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
-        self.policy
-            .validate()
-            .map_err(|bad| Refusal::BadPolicy(bad.into()))?;
+        self.policy.validate().map_err(Refusal::BadPolicy)?;
         let mut record = state.read().directory(self.dir)?;
         let at = |known: &Policy| known.kind();
         match record
@@ -41,10 +35,8 @@ impl Operation for SetPolicy {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{
-        AssignToHdd, ClearPolicy, SetPolicy, ShardChange, ShardQuery, ShardReply,
-    };
-    use eggs_proto::{AgePolicy, BadPolicyWire, InlinePolicy, PolicyKind, StripePolicy};
+    use eggs_proto::shard::{ClearPolicy, SetPolicy, ShardQuery, ShardReply};
+    use eggs_proto::{BadPolicy, InlinePolicy, PolicyKind, StripePolicy};
 
     use super::*;
     use crate::testing::{Bench, ROOT};
@@ -78,50 +70,10 @@ mod tests {
     }
 
     #[test]
-    fn a_new_kind_reaches_neither_old_replicas_nor_old_clients() {
-        let mut bench = Bench::new();
-        let (dir, policy) = (
-            ROOT,
-            Policy::Age(AgePolicy {
-                hdd_after_ms: Some(1),
-            }),
-        );
-        let set = SetPolicy {
-            dir,
-            policy: policy.clone(),
-        };
-        let level = std::mem::take(&mut bench.map.level);
-        let all: [ShardChange; 3] = [
-            set.clone().into(),
-            ClearPolicy {
-                dir,
-                kind: PolicyKind::Age,
-            }
-            .into(),
-            AssignToHdd {
-                file: dir,
-                offset: 0,
-            }
-            .into(),
-        ];
-        for change in all {
-            assert_eq!(
-                bench.prepare(PeerRole::Server, change).err(),
-                Some(Refusal::Unsupported)
-            );
-        }
-        bench.map.level = level;
-        bench.change(set).unwrap();
-        assert_eq!(policies(&bench), []);
-        let seen = bench.query(&ShardQuery::DirectoryAtLevel { dir, level });
-        assert!(matches!(seen, Ok(ShardReply::Directory(info)) if info.policies == [policy]));
-    }
-
-    #[test]
     fn bad_policies_are_refused() {
         let mut bench = Bench::new();
         let policy = inline(u32::MAX);
         let refused = bench.change(SetPolicy { dir: ROOT, policy });
-        assert_eq!(refused, Err(Refusal::BadPolicy(BadPolicyWire::Size)));
+        assert_eq!(refused, Err(Refusal::BadPolicy(BadPolicy::Size)));
     }
 }

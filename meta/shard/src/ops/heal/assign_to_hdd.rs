@@ -4,7 +4,7 @@
 //! **Invariant:** hard disks could take all blocks at that moment.
 
 use eggs_proto::shard::AssignToHdd;
-use eggs_proto::{ExtentBody, Feature, Refusal, StorageClass};
+use eggs_proto::{ExtentBody, Refusal, StorageClass};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::placement::relocation::BlockRelocation;
@@ -18,10 +18,6 @@ impl Operation for AssignToHdd {
     type Decision = ();
     const CALLER: PeerRole = PeerRole::Server;
     const GROWTH: Growth = Growth::Finishes;
-
-    fn feature(&self) -> Option<Feature> {
-        Some(Feature::AGEING)
-    }
 
     fn prepare(&self, read: StateReader<'_>, context: &PrepareContext<'_>) -> OpResult<()> {
         let record = read

@@ -4,7 +4,7 @@
 //! A discarded file stays an owned snapshot, so that a user can restore it. Its age starts anew.
 
 use eggs_proto::shard::{DiscardVersion, SnapshotKey, SnapshotKind};
-use eggs_proto::{Feature, Refusal, Time};
+use eggs_proto::{Refusal, Time};
 
 use super::undelete::restore_snapshot;
 use crate::operation::{Growth, Operation, PeerRole};
@@ -17,10 +17,6 @@ impl Operation for DiscardVersion {
     type Decision = ();
     const CALLER: PeerRole = PeerRole::Client;
     const GROWTH: Growth = Growth::Finishes;
-
-    fn feature(&self) -> Option<Feature> {
-        Some(Feature::VERSIONING)
-    }
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<()> {
         let mut dir = OpenDirectory::open(state, self.dir)?;

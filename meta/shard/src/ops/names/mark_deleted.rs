@@ -4,7 +4,7 @@
 //! the order of creation, and the next change of the name has a later time.
 
 use eggs_proto::shard::{MarkDeleted, NewDentry, SnapshotKey};
-use eggs_proto::{Feature, InodeKind, Refusal};
+use eggs_proto::{InodeKind, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
 use crate::records::SnapshotRecord;
@@ -19,10 +19,6 @@ impl Operation for MarkDeleted {
     /// Markers without a file have no limit, so they must not use up the reserve.
     fn growth(&self) -> Growth {
         self.expected.map_or(Self::GROWTH, |_| Growth::Finishes)
-    }
-
-    fn feature(&self) -> Option<Feature> {
-        Some(Feature::VERSIONING)
     }
 
     fn apply(self, state: &mut ShardState<'_>, (): ()) -> OpResult<NewDentry> {
