@@ -195,41 +195,15 @@ pub enum InvalidArgument {
 impl Refusal {
     /// Whether only a faulty or hostile client can get this refusal.
     pub const fn is_suspicious(&self) -> bool {
-        match self {
+        // `Denied` is not among them, because the audit log records it.
+        matches!(
+            self,
             Self::WrongShard
-            | Self::BadCookie
-            | Self::BadProof { .. }
-            | Self::Forbidden
-            | Self::Invalid(_) => true,
-            Self::NotFound
-            | Self::Exists
-            | Self::NotDirectory
-            | Self::IsDirectory
-            | Self::NotEmpty
-            | Self::NotTransient
-            | Self::Expired
-            | Self::BadExtent(_)
-            | Self::NotCertified
-            | Self::NoSpace { .. }
-            | Self::Locked
-            | Self::NeedsCoordinator
-            | Self::Loop
-            | Self::Unsupported
-            | Self::BadPolicy(_)
-            | Self::Changed
-            | Self::NoSnapshot
-            | Self::NoAttribute
-            | Self::AttributesFull
-            | Self::MetadataFull
-            | Self::CrossDirectory
-            | Self::TooManyLinks
-            | Self::QuotaExceeded
-            | Self::ShortensRetention
-            | Self::RetentionLocked
-            | Self::CrossesRetention
-            // The audit log has it.
-            | Self::Denied(_) => false,
-        }
+                | Self::BadCookie
+                | Self::BadProof { .. }
+                | Self::Forbidden
+                | Self::Invalid(_)
+        )
     }
 
     /// The errno for system calls.

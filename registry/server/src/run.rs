@@ -141,7 +141,7 @@ impl Registry {
         };
         let outcome = match started {
             Ok(Some((node, replica))) => {
-                serve(&config, &host, (node, replica), (http, meter), shutdown).await
+                serve(&config, &host, node, replica, http, meter, shutdown).await
             }
             Ok(None) => Ok(()),
             Err(error) => Err(error),
@@ -207,8 +207,10 @@ async fn begin(
 async fn serve(
     config: &Config,
     host: &ReplicaHost,
-    (node, replica): (Arc<Node>, Arc<Replica>),
-    (http, meter): (HttpServer, ActivityMeter),
+    node: Arc<Node>,
+    replica: Arc<Replica>,
+    http: HttpServer,
+    meter: ActivityMeter,
     shutdown: CancellationToken,
 ) -> Result<(), RunError> {
     let health = Health::default();

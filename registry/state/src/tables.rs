@@ -11,255 +11,94 @@ use eggs_proto::registry::SchemeInUse;
 use eggs_proto::sign_in::TokenHash;
 use eggs_proto::{BlockServiceId, Checksum, Epoch, GroupId, InodeId, NodeId, Scheme, StorageClass};
 
-/// One [`crate::record::ClusterRecord`] under the empty key.
-pub(crate) const CLUSTER: Table = Table(16);
-/// Process → [`crate::record::NodeRecord`].
-pub(crate) const NODES: Table = Table(17);
-/// Disk → [`crate::record::ServiceRecord`].
-pub(crate) const SERVICES: Table = Table(18);
-/// Group → [`crate::record::GroupRecord`].
-pub(crate) const GROUPS: Table = Table(19);
-/// Disk → [`crate::record::KeyRecord`].
-pub(crate) const KEYS: Table = Table(20);
+macro_rules! declare_tables {
+    ($($(#[$doc:meta])* $table:ident = $number:literal, $name:literal;)*) => {
+        $($(#[$doc])* pub(crate) const $table: Table = Table($number);)*
 
-/// Group → [`crate::record::MembersRecord`].
-pub(crate) const MEMBERS: Table = Table(21);
-/// Process → [`crate::record::IdentityRecord`].
-pub(crate) const IDENTITIES: Table = Table(22);
-/// Process with little space for metadata → [`crate::record::SpaceRecord`].
-pub(crate) const SPACE: Table = Table(23);
-/// Disk with reported latencies → [`crate::disk_latency::DiskLatency`].
-pub(crate) const LATENCIES: Table = Table(24);
+        /// The tables of the registry.
+        pub const TABLES: [TableSpec; [$($number),*].len()] =
+            [$(TableSpec { table: $table, name: $name }),*];
+    };
+}
 
-/// Process that lost its directory → [`crate::record::SuccessorRecord`].
-pub(crate) const SUCCESSORS: Table = Table(25);
-
-/// Erasure scheme in use → [`crate::record::SchemeRecord`].
-pub(crate) const SCHEMES: Table = Table(26);
-
-/// Process → [`crate::record::MetricsRecord`].
-pub(crate) const METRICS: Table = Table(27);
-
-/// Directory with a quota → [`crate::record::QuotaRecord`].
-pub(crate) const QUOTAS: Table = Table(28);
-
-/// Process → [`crate::record::ProgramRecord`].
-pub(crate) const PROGRAMS: Table = Table(29);
-
-/// One [`crate::record::LevelRecord`] under the empty key, once the level was raised.
-pub(crate) const LEVEL: Table = Table(30);
-
-/// Checksum of the name of a client identity → [`crate::record::ClientIdentityRecord`].
-pub(crate) const CLIENT_IDENTITIES: Table = Table(31);
-
-/// One [`crate::record::SettingsRecord`] under the empty key, once a setting was changed.
-pub(crate) const SETTINGS: Table = Table(32);
-
-/// Shard with damaged files → [`crate::data::DamageRecord`].
-pub(crate) const DAMAGE: Table = Table(36);
-/// One [`crate::data::DataRecord`] under the empty key.
-pub(crate) const DATA: Table = Table(37);
-
-/// Process → [`crate::inventory::HostRecord`].
-pub(crate) const HOSTS: Table = Table(40);
-/// Disk → [`crate::inventory::DeviceRecord`].
-pub(crate) const DEVICES: Table = Table(41);
-/// One [`crate::activity::ActivityRecord`] under the empty key.
-pub(crate) const ACTIVITY: Table = Table(42);
-/// Number of an event → [`crate::events::LoggedEvent`].
-pub(crate) const EVENTS: Table = Table(43);
-/// Process, disk or health code → [`crate::events::NotedCondition`].
-pub(crate) const NOTED: Table = Table(44);
-
-/// Checksum of the name of a holder → its newest certificate.
-pub(crate) const CERTIFICATES: Table = Table(45);
-/// One record of all revoked names under the empty key.
-pub(crate) const REVOCATIONS: Table = Table(46);
-/// Join token → the attempt that has used it.
-pub(crate) const USED_TOKENS: Table = Table(47);
-
-/// Process → [`crate::replicas::ReplicasRecord`].
-pub(crate) const REPLICAS: Table = Table(56);
-/// Group between two leaders → [`crate::replicas::HandoverRecord`].
-pub(crate) const HANDOVERS: Table = Table(57);
-/// One [`crate::replicas::DifferingRecord`] under the empty key.
-pub(crate) const DIFFERING: Table = Table(58);
-
-/// Process → the location that has its name.
-pub(crate) const PROCESS_LOCATIONS: Table = Table(50);
-/// Disk → the location that has its name, and its mark.
-pub(crate) const DISK_LOCATIONS: Table = Table(51);
-/// One list of [`crate::NameContender`]s under the empty key.
-pub(crate) const CONTENDERS: Table = Table(52);
-/// Disk under review → [`eggs_proto::location::DiskReview`].
-pub(crate) const REVIEWS: Table = Table(53);
-
-/// One record of the processes that recoveries have left out, under the empty key.
-pub(crate) const RECOVERY: Table = Table(60);
-
-/// Hash of a token → what it grants on the dashboard.
-pub(crate) const GRANTS: Table = Table(62);
-
-/// Recent epoch → the [`crate::map_log::MapEntries`] that it has changed.
-pub(crate) const MAP_LOG: Table = Table(63);
-/// The same for recent versions of the fill levels.
-pub(crate) const FILL_LOG: Table = Table(64);
-
-/// The tables of the registry.
-pub const TABLES: [TableSpec; 38] = [
-    TableSpec {
-        table: CLUSTER,
-        name: "registry_cluster",
-    },
-    TableSpec {
-        table: NODES,
-        name: "registry_nodes",
-    },
-    TableSpec {
-        table: SERVICES,
-        name: "registry_services",
-    },
-    TableSpec {
-        table: GROUPS,
-        name: "registry_groups",
-    },
-    TableSpec {
-        table: KEYS,
-        name: "registry_keys",
-    },
-    TableSpec {
-        table: MEMBERS,
-        name: "registry_members",
-    },
-    TableSpec {
-        table: IDENTITIES,
-        name: "registry_identities",
-    },
-    TableSpec {
-        table: SPACE,
-        name: "registry_space",
-    },
-    TableSpec {
-        table: LATENCIES,
-        name: "registry_paces",
-    },
-    TableSpec {
-        table: SUCCESSORS,
-        name: "registry_successors",
-    },
-    TableSpec {
-        table: SCHEMES,
-        name: "registry_schemes",
-    },
-    TableSpec {
-        table: METRICS,
-        name: "registry_metrics",
-    },
-    TableSpec {
-        table: QUOTAS,
-        name: "registry_quotas",
-    },
-    TableSpec {
-        table: PROGRAMS,
-        name: "registry_programs",
-    },
-    TableSpec {
-        table: LEVEL,
-        name: "registry_level",
-    },
-    TableSpec {
-        table: CLIENT_IDENTITIES,
-        name: "registry_client_identities",
-    },
-    TableSpec {
-        table: SETTINGS,
-        name: "registry_settings",
-    },
-    TableSpec {
-        table: DAMAGE,
-        name: "registry_damage",
-    },
-    TableSpec {
-        table: DATA,
-        name: "registry_data",
-    },
-    TableSpec {
-        table: HOSTS,
-        name: "registry_hosts",
-    },
-    TableSpec {
-        table: DEVICES,
-        name: "registry_devices",
-    },
-    TableSpec {
-        table: ACTIVITY,
-        name: "registry_activity",
-    },
-    TableSpec {
-        table: EVENTS,
-        name: "registry_events",
-    },
-    TableSpec {
-        table: NOTED,
-        name: "registry_noted",
-    },
-    TableSpec {
-        table: CERTIFICATES,
-        name: "registry_certificates",
-    },
-    TableSpec {
-        table: REVOCATIONS,
-        name: "registry_revocations",
-    },
-    TableSpec {
-        table: USED_TOKENS,
-        name: "registry_used_tokens",
-    },
-    TableSpec {
-        table: REPLICAS,
-        name: "registry_replicas",
-    },
-    TableSpec {
-        table: HANDOVERS,
-        name: "registry_handovers",
-    },
-    TableSpec {
-        table: DIFFERING,
-        name: "registry_differing",
-    },
-    TableSpec {
-        table: PROCESS_LOCATIONS,
-        name: "registry_process_locations",
-    },
-    TableSpec {
-        table: DISK_LOCATIONS,
-        name: "registry_disk_locations",
-    },
-    TableSpec {
-        table: CONTENDERS,
-        name: "registry_contenders",
-    },
-    TableSpec {
-        table: REVIEWS,
-        name: "registry_reviews",
-    },
-    TableSpec {
-        table: RECOVERY,
-        name: "registry_recovery",
-    },
-    TableSpec {
-        table: GRANTS,
-        name: "registry_grants",
-    },
-    TableSpec {
-        table: MAP_LOG,
-        name: "registry_map_log",
-    },
-    TableSpec {
-        table: FILL_LOG,
-        name: "registry_fill_log",
-    },
-];
+declare_tables! {
+    /// One [`crate::record::ClusterRecord`] under the empty key.
+    CLUSTER = 16, "registry_cluster";
+    /// Process → [`crate::record::NodeRecord`].
+    NODES = 17, "registry_nodes";
+    /// Disk → [`crate::record::ServiceRecord`].
+    SERVICES = 18, "registry_services";
+    /// Group → [`crate::record::GroupRecord`].
+    GROUPS = 19, "registry_groups";
+    /// Disk → [`crate::record::KeyRecord`].
+    KEYS = 20, "registry_keys";
+    /// Group → [`crate::record::MembersRecord`].
+    MEMBERS = 21, "registry_members";
+    /// Process → [`crate::record::IdentityRecord`].
+    IDENTITIES = 22, "registry_identities";
+    /// Process with little space for metadata → [`crate::record::SpaceRecord`].
+    SPACE = 23, "registry_space";
+    /// Disk with reported latencies → [`crate::disk_latency::DiskLatency`].
+    LATENCIES = 24, "registry_paces";
+    /// Process that lost its directory → [`crate::record::SuccessorRecord`].
+    SUCCESSORS = 25, "registry_successors";
+    /// Erasure scheme in use → [`crate::record::SchemeRecord`].
+    SCHEMES = 26, "registry_schemes";
+    /// Process → [`crate::record::MetricsRecord`].
+    METRICS = 27, "registry_metrics";
+    /// Directory with a quota → [`crate::record::QuotaRecord`].
+    QUOTAS = 28, "registry_quotas";
+    /// Process → [`crate::record::ProgramRecord`].
+    PROGRAMS = 29, "registry_programs";
+    /// One [`crate::record::LevelRecord`] under the empty key, once the level was raised.
+    LEVEL = 30, "registry_level";
+    /// Checksum of the name of a client identity → [`crate::record::ClientIdentityRecord`].
+    CLIENT_IDENTITIES = 31, "registry_client_identities";
+    /// One [`crate::record::SettingsRecord`] under the empty key, once a setting was changed.
+    SETTINGS = 32, "registry_settings";
+    /// Shard with damaged files → [`crate::data::DamageRecord`].
+    DAMAGE = 36, "registry_damage";
+    /// One [`crate::data::DataRecord`] under the empty key.
+    DATA = 37, "registry_data";
+    /// Process → [`crate::inventory::HostRecord`].
+    HOSTS = 40, "registry_hosts";
+    /// Disk → [`crate::inventory::DeviceRecord`].
+    DEVICES = 41, "registry_devices";
+    /// One [`crate::activity::ActivityRecord`] under the empty key.
+    ACTIVITY = 42, "registry_activity";
+    /// Number of an event → [`crate::events::LoggedEvent`].
+    EVENTS = 43, "registry_events";
+    /// Process, disk or health code → [`crate::events::NotedCondition`].
+    NOTED = 44, "registry_noted";
+    /// Checksum of the name of a holder → its newest certificate.
+    CERTIFICATES = 45, "registry_certificates";
+    /// One record of all revoked names under the empty key.
+    REVOCATIONS = 46, "registry_revocations";
+    /// Join token → the attempt that has used it.
+    USED_TOKENS = 47, "registry_used_tokens";
+    /// Process → [`crate::replicas::ReplicasRecord`].
+    REPLICAS = 56, "registry_replicas";
+    /// Group between two leaders → [`crate::replicas::HandoverRecord`].
+    HANDOVERS = 57, "registry_handovers";
+    /// One [`crate::replicas::DifferingRecord`] under the empty key.
+    DIFFERING = 58, "registry_differing";
+    /// Process → the location that has its name.
+    PROCESS_LOCATIONS = 50, "registry_process_locations";
+    /// Disk → the location that has its name, and its mark.
+    DISK_LOCATIONS = 51, "registry_disk_locations";
+    /// One list of [`crate::NameContender`]s under the empty key.
+    CONTENDERS = 52, "registry_contenders";
+    /// Disk under review → [`eggs_proto::location::DiskReview`].
+    REVIEWS = 53, "registry_reviews";
+    /// One record of the processes that recoveries have left out, under the empty key.
+    RECOVERY = 60, "registry_recovery";
+    /// Hash of a token → what it grants on the dashboard.
+    GRANTS = 62, "registry_grants";
+    /// Recent epoch → the [`crate::map_log::MapEntries`] that it has changed.
+    MAP_LOG = 63, "registry_map_log";
+    /// The same for recent versions of the fill levels.
+    FILL_LOG = 64, "registry_fill_log";
+}
 
 /// An id that is the key of a table.
 pub(crate) trait TableKey: Copy {
@@ -287,32 +126,20 @@ impl TableKey for NodeId {
     }
 }
 
-impl TableKey for BlockServiceId {
-    fn bytes(self) -> Vec<u8> {
-        self.0.to_be_bytes().to_vec()
-    }
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        Some(Self(u64::from_be_bytes(bytes.try_into().ok()?)))
-    }
+macro_rules! integer_keys {
+    ($($key:ident($integer:ty)),*) => {$(
+        impl TableKey for $key {
+            fn bytes(self) -> Vec<u8> {
+                self.0.to_be_bytes().to_vec()
+            }
+            fn parse(bytes: &[u8]) -> Option<Self> {
+                Some(Self(<$integer>::from_be_bytes(bytes.try_into().ok()?)))
+            }
+        }
+    )*};
 }
 
-impl TableKey for Epoch {
-    fn bytes(self) -> Vec<u8> {
-        self.0.to_be_bytes().to_vec()
-    }
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        Some(Self(u64::from_be_bytes(bytes.try_into().ok()?)))
-    }
-}
-
-impl TableKey for GroupId {
-    fn bytes(self) -> Vec<u8> {
-        self.0.to_be_bytes().to_vec()
-    }
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        Some(Self(u16::from_be_bytes(bytes.try_into().ok()?)))
-    }
-}
+integer_keys!(BlockServiceId(u64), Checksum(u64), Epoch(u64), GroupId(u16));
 
 impl TableKey for InodeId {
     fn bytes(self) -> Vec<u8> {
@@ -320,15 +147,6 @@ impl TableKey for InodeId {
     }
     fn parse(bytes: &[u8]) -> Option<Self> {
         Self::try_from(u64::from_be_bytes(bytes.try_into().ok()?)).ok()
-    }
-}
-
-impl TableKey for Checksum {
-    fn bytes(self) -> Vec<u8> {
-        self.0.to_be_bytes().to_vec()
-    }
-    fn parse(bytes: &[u8]) -> Option<Self> {
-        Some(Self(u64::from_be_bytes(bytes.try_into().ok()?)))
     }
 }
 

@@ -7,6 +7,7 @@ pub mod audit;
 pub mod authority;
 pub mod block;
 pub mod cdc;
+mod finding_code;
 pub mod meta;
 pub mod recovery;
 pub mod registry;

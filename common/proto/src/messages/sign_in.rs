@@ -19,8 +19,6 @@ pub const SESSIONS_MAX: usize = 256;
 pub const METRICS_TOKENS_MAX: usize = 64;
 /// Longest name of a token for metrics, in bytes.
 pub const TOKEN_NAME_BYTES_MAX: usize = 64;
-/// A code or session ends if the date steps back this far before its start, in milliseconds.
-const STEP_BACK_MS_MAX: u64 = 10 * 60_000;
 
 /// What a person may do on the dashboard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -96,12 +94,6 @@ impl DashboardGrant {
             TokenKind::Session(_) => Some(self.issued.plus_ms(SESSION_MS)),
             TokenKind::Metrics { .. } => None,
         }
-    }
-
-    /// Returns false if the token has expired, or if clocks were far ahead when it was issued.
-    pub fn is_valid(&self, now: Time) -> bool {
-        self.expires()
-            .is_none_or(|end| now < end && self.issued <= now.plus_ms(STEP_BACK_MS_MAX))
     }
 }
 

@@ -88,7 +88,7 @@ async fn events(State(web): SharedContext, Query(query): Query<ListQuery>) -> Re
 
 fn list_events(web: &HttpContext, query: &ListQuery, role: Option<DashboardRole>) -> Response {
     answer(web, |store, _, fleet| {
-        EventPage::read(store, fleet, (query, PAGE_ROWS), role).map(Json)
+        EventPage::read(store, fleet, query, PAGE_ROWS, role).map(Json)
     })
 }
 

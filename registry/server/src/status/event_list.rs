@@ -43,7 +43,8 @@ impl EventPage {
     pub(crate) fn read(
         store: &dyn StoreRead,
         fleet: &HostFleet<'_>,
-        (query, count): (&ListQuery, usize),
+        query: &ListQuery,
+        count: usize,
         role: Option<DashboardRole>,
     ) -> Result<Self, Fault> {
         let links = fleet.host_links();

@@ -88,7 +88,6 @@ impl OverviewJson {
         seen: &AppliedState,
         fleet: &HostFleet<'_>,
     ) -> Result<Self, Fault> {
-        let latest = (&ListQuery::default(), ROWS);
         let activity = fleet.inventory.activity.as_ref();
         Ok(Self {
             served: seen.served_by(),
@@ -100,7 +99,7 @@ impl OverviewJson {
             groups_served: count_served(&seen.shared.view),
             clients: activity.map(|activity| activity.clients_total),
             data: DataJson::new(&seen.shared.view),
-            events: EventPage::read(store, fleet, latest, None)?.rows,
+            events: EventPage::read(store, fleet, &ListQuery::default(), ROWS, None)?.rows,
         })
     }
 }

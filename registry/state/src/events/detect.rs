@@ -45,7 +45,8 @@ pub fn detect_events(
         events.push(disk_event(store, change, disks)?);
     }
     events.extend(finding_events(findings, &mut unseen));
-    events.extend(unseen.0.into_values().map(departure));
+    let departed = unseen.0.into_values();
+    events.extend(departed.map(|(subject, noted)| departure(subject, noted)));
     events.truncate(NEW_EVENTS_MAX);
     Ok(events)
 }
@@ -184,7 +185,7 @@ fn finding_events(findings: &[HealthFinding], unseen: &mut UnseenConditions) -> 
 }
 
 /// The event of a subject that is gone.
-fn departure((subject, noted): (EventSubject, NotedCondition)) -> NewEvent {
+fn departure(subject: EventSubject, noted: NotedCondition) -> NewEvent {
     let (kind, name) = match subject {
         EventSubject::Process(node) => (EventKind::Process, node.to_string()),
         EventSubject::Disk(service) => (EventKind::Disk, format!("disk {service}")),

@@ -2,7 +2,6 @@
 
 use eggs_proto::registry::{HealthFinding, Severity};
 
-use super::finding;
 use crate::{BACKUP_AGE_MS_MAX, ClusterView};
 
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -14,15 +13,14 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         Some(_) => format!("the last backup of the metadata is {days} days old"),
         None => format!("the cluster has run for {days} days without a backup of its metadata"),
     };
-    findings.push(finding(
-        Severity::Degraded,
-        "BACKUP_OLD",
-        [
-            what,
-            "everything works; if all replicas were lost, the files of that time would be".into(),
-            "eggscli meta backup ~/eggsfs-backup --cluster-secret-file FILE".into(),
-        ],
-    ));
+    findings.push(HealthFinding {
+        code: "BACKUP_OLD".into(),
+        severity: Severity::Degraded,
+        what,
+        affects: "everything works; if all replicas were lost, the files of that time would be"
+            .into(),
+        remedy: "eggscli meta backup ~/eggsfs-backup --cluster-secret-file FILE".into(),
+    });
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use eggs_proto::work::WorkKind;
 use eggs_proto::{Scheme, StorageClass};
 
 use super::data::resume_or;
-use super::finding;
 use super::services::{domains_of, silent_node};
 use crate::{ClassTotals, ClusterTotals, ClusterView, FillLevel, SchemeNeeds};
 
@@ -17,15 +16,13 @@ const LIST_POLICIES: &str = "eggscli policy list";
 pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let (totals, demands) = (&ClusterTotals::of(&view.map), &view.demands);
     if totals.classes.is_empty() {
-        findings.push(finding(
-            Severity::Down,
-            "NO_BLOCK_SERVICES",
-            [
-                "no disk has registered".into(),
-                "no file that is larger than a few KiB can be written".into(),
-                "eggsrun --dir DIR start blocks0".into(),
-            ],
-        ));
+        findings.push(HealthFinding {
+            code: "NO_BLOCK_SERVICES".into(),
+            severity: Severity::Down,
+            what: "no disk has registered".into(),
+            affects: "no file that is larger than a few KiB can be written".into(),
+            remedy: "eggsrun --dir DIR start blocks0".into(),
+        });
         return;
     }
     let root = &view.data.root_schemes;
@@ -44,7 +41,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
                     }
                     None => LIST_POLICIES.into(),
                 };
-                check_domains((*class, demand), of_class, remedy, findings);
+                check_domains(*class, demand, of_class, remedy, findings);
             }
             None => findings.push(missing_class(*class, root)),
         }
@@ -54,7 +51,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             .get(class)
             .map_or(1, |demand| demand.hardest.blocks_min());
         let remedy = resume_or(&view.data, WorkKind::Collect, "eggscli du /");
-        check_space((*class, least), of_class, remedy, findings);
+        check_space(*class, least, of_class, remedy, findings);
     }
 }
 
@@ -63,21 +60,19 @@ fn missing_class(class: StorageClass, root: &BTreeSet<SchemeInUse>) -> HealthFin
         StorageClass::Hdd => "1T",
         StorageClass::Flash => "0",
     };
-    finding(
-        Severity::Degraded,
-        "STORAGE_CLASS_MISSING",
-        [
-            format!("no {class} disk has registered"),
-            format!(
-                "files that a policy puts on {class} go elsewhere or are refused; add such a disk, or use the others only"
-            ),
-            if root.iter().any(|used| used.class == class) {
-                format!("eggscli policy set / class {flash_max}")
-            } else {
-                LIST_POLICIES.into()
-            },
-        ],
-    )
+    HealthFinding {
+        code: "STORAGE_CLASS_MISSING".into(),
+        severity: Severity::Degraded,
+        what: format!("no {class} disk has registered"),
+        affects: format!(
+            "files that a policy puts on {class} go elsewhere or are refused; add such a disk, or use the others only"
+        ),
+        remedy: if root.iter().any(|used| used.class == class) {
+            format!("eggscli policy set / class {flash_max}")
+        } else {
+            LIST_POLICIES.into()
+        },
+    }
 }
 
 /// The command that sets the safest scheme for which every class has enough failure domains.
@@ -95,7 +90,8 @@ fn fitting_policy(totals: &ClusterTotals) -> String {
 }
 
 fn check_domains(
-    (class, demand): (StorageClass, &SchemeNeeds),
+    class: StorageClass,
+    demand: &SchemeNeeds,
     totals: &ClassTotals,
     remedy: impl Fn() -> String,
     findings: &mut Vec<HealthFinding>,
@@ -113,21 +109,20 @@ fn check_domains(
             )
         };
         let (full, least) = (scheme.blocks(), scheme.blocks_min());
-        findings.push(finding(
-            severity,
-            "FAILURE_DOMAINS_BELOW_SCHEME",
-            [
-                format!("{healthy} failure domains take {class} blocks; {scheme} wants {full}, and {least} at least"),
-                format!("new files stored {scheme} on {class} {affects}"),
-                remedy(),
-            ],
-        ));
+        findings.push(HealthFinding {
+code: "FAILURE_DOMAINS_BELOW_SCHEME".into(),
+severity,
+what: format!("{healthy} failure domains take {class} blocks; {scheme} wants {full}, and {least} at least"),
+affects: format!("new files stored {scheme} on {class} {affects}"),
+remedy: remedy(),
+});
     }
 }
 
 /// Checks classes without recent writes, too. A write needs `least` failure domains.
 fn check_space(
-    (class, least): (StorageClass, usize),
+    class: StorageClass,
+    least: usize,
     totals: &ClassTotals,
     remedy: String,
     findings: &mut Vec<HealthFinding>,
@@ -136,24 +131,20 @@ fn check_space(
     // Disks that are silent have no space to offer, but they are not full.
     let level = FillLevel::of(totals.writable_capacity_bytes, totals.available_bytes);
     if healthy >= least && totals.domains_with_space < least {
-        findings.push(finding(
-            Severity::Down,
-            "CLUSTER_FULL",
-            [
-                format!("the {class} disks are full"),
-                "writes fail with ENOSPC; deleted files give their space back when their snapshots expire".into(),
-                remedy,
-            ],
-        ));
+        findings.push(HealthFinding {
+code: "CLUSTER_FULL".into(),
+severity: Severity::Down,
+what: format!("the {class} disks are full"),
+affects: "writes fail with ENOSPC; deleted files give their space back when their snapshots expire".into(),
+remedy,
+});
     } else if healthy > 0 && level == FillLevel::NearlyFull {
-        findings.push(finding(
-            Severity::Degraded,
-            "CLUSTER_NEARLY_FULL",
-            [
-                format!("less than 5 % of the {class} disks can still be written"),
-                "writes will fail with ENOSPC when it is used up; add disks, or delete files and wait until their snapshots expire".into(),
-                remedy,
-            ],
-        ));
+        findings.push(HealthFinding {
+code: "CLUSTER_NEARLY_FULL".into(),
+severity: Severity::Degraded,
+what: format!("less than 5 % of the {class} disks can still be written"),
+affects: "writes will fail with ENOSPC when it is used up; add disks, or delete files and wait until their snapshots expire".into(),
+remedy,
+});
     }
 }

@@ -5,7 +5,6 @@ use eggs_proto::CLOCK_SKEW_MS_MAX;
 use eggs_proto::clock::ClockSkew;
 use eggs_proto::registry::{HealthFinding, Severity};
 
-use super::finding;
 use super::words::{count, list};
 use crate::ClusterView;
 
@@ -20,30 +19,27 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         return;
     }
     let processes = count(named.len(), "process has", "processes have");
-    findings.push(finding(
-        Severity::Degraded,
-        "CLOCK_SKEW",
-        [
-            format!("{processes} a wrong clock: {}", list(&named)),
+    findings.push(HealthFinding {
+        code: "CLOCK_SKEW".into(),
+        severity: Severity::Degraded,
+        what: format!("{processes} a wrong clock: {}", list(&named)),
+        affects:
             "such a process uses the date of the cluster; mounts on its host give files wrong dates"
                 .into(),
-            "eggscli clock status".into(),
-        ],
-    ));
+        remedy: "eggscli clock status".into(),
+    });
 }
 
 /// The finding ends by itself if the step was the error, and the clocks return.
 fn future_dates(view: &ClusterView) -> Option<HealthFinding> {
     let (before, now) = (view.data.stepped_back_from, view.map.time);
     let step = ClockSkew::of(before, now).filter(|_| before.ms_since(now) > CLOCK_SKEW_MS_MAX)?;
-    Some(finding(
-        Severity::Degraded,
-        "DATES_IN_FUTURE",
-        [
-            format!("the date of the cluster has stepped back; files may be dated {step}"),
-            "no data are lost; if the clocks are wrong now, correct them instead of the dates"
-                .into(),
-            "eggscli clock repair --cluster-secret-file FILE".into(),
-        ],
-    ))
+    Some(HealthFinding {
+        code: "DATES_IN_FUTURE".into(),
+        severity: Severity::Degraded,
+        what: format!("the date of the cluster has stepped back; files may be dated {step}"),
+        affects: "no data are lost; if the clocks are wrong now, correct them instead of the dates"
+            .into(),
+        remedy: "eggscli clock repair --cluster-secret-file FILE".into(),
+    })
 }

@@ -4,7 +4,6 @@ use eggs_proto::location::DiskReview;
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{ProcessRole, SHARD_COUNT};
 
-use super::finding;
 use super::words::{count, list};
 use crate::ClusterView;
 
@@ -12,28 +11,25 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.extend(copies(view));
     findings.extend(missing(view));
     findings.extend(reviewed(view, |review| review.is_moved).map(|disks| {
-        finding(
-            Severity::Degraded,
-            "DISK_MOVED",
-            [
-                format!("moved to another failure domain: {disks}"),
+        HealthFinding {
+            code: "DISK_MOVED".into(),
+            severity: Severity::Degraded,
+            what: format!("moved to another failure domain: {disks}"),
+            affects:
                 "files may survive fewer losses until the collector has spread their blocks again"
                     .into(),
-                "eggscli gc damaged".into(),
-            ],
-        )
+            remedy: "eggscli gc damaged".into(),
+        }
     }));
-    findings.extend(reviewed(view, |review| review.is_behind).map(|disks| {
-        finding(
-            Severity::Degraded,
-            "DISK_ROLLED_BACK",
-            [
-                format!("lost blocks, or returned in an older state or as a copy: {disks}"),
-                "files may lack blocks until the collector has rebuilt them".into(),
-                "eggscli gc status".into(),
-            ],
-        )
-    }));
+    findings.extend(
+        reviewed(view, |review| review.is_behind).map(|disks| HealthFinding {
+            code: "DISK_ROLLED_BACK".into(),
+            severity: Severity::Degraded,
+            what: format!("lost blocks, or returned in an older state or as a copy: {disks}"),
+            affects: "files may lack blocks until the collector has rebuilt them".into(),
+            remedy: "eggscli gc status".into(),
+        }),
+    );
 }
 
 fn copies(view: &ClusterView) -> Option<HealthFinding> {
@@ -54,19 +50,17 @@ fn copies(view: &ClusterView) -> Option<HealthFinding> {
         let (there, here) = (&copy.claimant.address, &original.address);
         format!("{name} at {there} (in use at {here})")
     });
-    Some(finding(
-        Severity::Degraded,
-        "COPY_REFUSED",
-        [
-            format!(
-                "refused as a copy: {}",
-                list(&described.collect::<Vec<_>>())
-            ),
-            "a copy takes over if it starts while its original is down; stop it and erase it"
-                .into(),
-            remedy.into(),
-        ],
-    ))
+    Some(HealthFinding {
+        code: "COPY_REFUSED".into(),
+        severity: Severity::Degraded,
+        what: format!(
+            "refused as a copy: {}",
+            list(&described.collect::<Vec<_>>())
+        ),
+        affects: "a copy takes over if it starts while its original is down; stop it and erase it"
+            .into(),
+        remedy: remedy.into(),
+    })
 }
 
 /// Disks that are silent although their process runs.
@@ -78,19 +72,18 @@ fn missing(view: &ClusterView) -> Option<HealthFinding> {
     let node = missing.clone().next()?.node;
     let names = missing.map(|info| format!("{} of {}", info.service, info.node));
     let names: Vec<String> = names.collect();
-    Some(finding(
-        Severity::Degraded,
-        "DISK_MISSING",
-        [
-            format!(
-                "{} unmounted, emptied, replaced or hung: {}",
-                count(names.len(), "disk is", "disks are"),
-                list(&names)
-            ),
-            "files with blocks there are read by way of parity and have less redundancy".into(),
-            format!("grep -i error DIR/log/{node}.log"),
-        ],
-    ))
+    Some(HealthFinding {
+        code: "DISK_MISSING".into(),
+        severity: Severity::Degraded,
+        what: format!(
+            "{} unmounted, emptied, replaced or hung: {}",
+            count(names.len(), "disk is", "disks are"),
+            list(&names)
+        ),
+        affects: "files with blocks there are read by way of parity and have less redundancy"
+            .into(),
+        remedy: format!("grep -i error DIR/log/{node}.log"),
+    })
 }
 
 /// `2 disks (a, b); 40 % of the shards are reviewed`.

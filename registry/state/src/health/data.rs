@@ -5,7 +5,6 @@ use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::work::WorkKind;
 use eggs_proto::{PLACEMENT_SLACK_BYTES, SHARD_COUNT};
 
-use super::finding;
 use super::words::{count, list};
 use crate::{ClusterView, DataView};
 
@@ -47,19 +46,18 @@ fn files_have(data: &DataView, number: u64) -> String {
 
 fn unreadable(data: &DataView) -> Option<HealthFinding> {
     let number = Some(data.status.unreadable).filter(|number| *number > 0)?;
-    Some(finding(
-        Severity::Down,
-        "FILES_UNREADABLE",
-        [
-            format!(
-                "{} lost more blocks than parity can replace",
-                files_have(data, number)
-            ),
+    Some(HealthFinding {
+        code: "FILES_UNREADABLE".into(),
+        severity: Severity::Down,
+        what: format!(
+            "{} lost more blocks than parity can replace",
+            files_have(data, number)
+        ),
+        affects:
             "reads of damaged files fail; unless their disks return, replace or delete the files"
                 .into(),
-            LIST_FILES.into(),
-        ],
-    ))
+        remedy: LIST_FILES.into(),
+    })
 }
 
 fn endangered(data: &DataView) -> Option<HealthFinding> {
@@ -74,28 +72,25 @@ fn endangered(data: &DataView) -> Option<HealthFinding> {
             files_have(data, number)
         ),
     };
-    Some(finding(
-        Severity::Degraded,
-        "FILES_ENDANGERED",
-        [
-            what,
-            "these files survive fewer further losses until the collector has repaired them".into(),
-            resume_or(data, WorkKind::Repair, LIST_FILES),
-        ],
-    ))
+    Some(HealthFinding {
+        code: "FILES_ENDANGERED".into(),
+        severity: Severity::Degraded,
+        what,
+        affects: "these files survive fewer further losses until the collector has repaired them"
+            .into(),
+        remedy: resume_or(data, WorkKind::Repair, LIST_FILES),
+    })
 }
 
 fn scrub_behind(data: &DataView) -> Option<HealthFinding> {
     let hours = data.scrub_overdue_ms? / 3_600_000;
-    Some(finding(
-        Severity::Degraded,
-        "SCRUB_BEHIND",
-        [
-            format!("the scrub has not verified some files for {hours} hours, which is more than two of its periods"),
-            "damage may stay unnoticed until parity cannot repair it; raise the limit of the scrub, or add collectors".into(),
-            resume_or(data, WorkKind::Scrub, "eggscli gc status"),
-        ],
-    ))
+    Some(HealthFinding {
+code: "SCRUB_BEHIND".into(),
+severity: Severity::Degraded,
+what: format!("the scrub has not verified some files for {hours} hours, which is more than two of its periods"),
+affects: "damage may stay unnoticed until parity cannot repair it; raise the limit of the scrub, or add collectors".into(),
+remedy: resume_or(data, WorkKind::Scrub, "eggscli gc status"),
+})
 }
 
 /// Heartbeats do not prove that a server can be reached: its address may be wrong, or blocked.
@@ -103,22 +98,20 @@ fn unreachable(view: &ClusterView) -> Option<HealthFinding> {
     let mut nodes = view.data.unreachable.clone();
     nodes.retain(|node| view.is_up(*node));
     let first = view.map.node(*nodes.first()?)?;
-    Some(finding(
-        Severity::Degraded,
-        "SERVER_UNREACHABLE",
-        [
-            format!(
-                "{} heartbeats, but no answers to the collector: {}",
-                count(nodes.len(), "process sends", "processes send"),
-                list(&nodes)
-            ),
-            format!(
-                "clients may not reach its blocks; check that {} is its address, and the firewall",
-                first.address
-            ),
-            format!("tail DIR/log/{}.log", first.node),
-        ],
-    ))
+    Some(HealthFinding {
+        code: "SERVER_UNREACHABLE".into(),
+        severity: Severity::Degraded,
+        what: format!(
+            "{} heartbeats, but no answers to the collector: {}",
+            count(nodes.len(), "process sends", "processes send"),
+            list(&nodes)
+        ),
+        affects: format!(
+            "clients may not reach its blocks; check that {} is its address, and the firewall",
+            first.address
+        ),
+        remedy: format!("tail DIR/log/{}.log", first.node),
+    })
 }
 
 fn refused(cause: RefusedWrite) -> HealthFinding {
@@ -145,5 +138,11 @@ fn refused(cause: RefusedWrite) -> HealthFinding {
         ),
     };
     let remedy = "eggscli disk list".into();
-    finding(severity, "WRITES_REFUSED", [what, affects.into(), remedy])
+    HealthFinding {
+        code: "WRITES_REFUSED".into(),
+        severity,
+        what,
+        affects: affects.into(),
+        remedy,
+    }
 }

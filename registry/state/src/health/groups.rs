@@ -3,7 +3,6 @@
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{GroupId, GroupInfo, NodeId, ProcessRole};
 
-use super::finding;
 use super::words::{NAMED_MAX, count, list};
 use crate::ClusterView;
 
@@ -83,8 +82,13 @@ pub fn registry_without_quorum(silent: &[NodeId]) -> HealthFinding {
     );
     let affects = "no client can start; shards that had replicas on the same hosts do not answer";
     let remedy = start_command(silent, &[GroupId::REGISTRY]) + IF_LOST;
-    let words = [what, affects.into(), remedy];
-    finding(Severity::Down, "GROUP_WITHOUT_QUORUM", words)
+    HealthFinding {
+        code: "GROUP_WITHOUT_QUORUM".into(),
+        severity: Severity::Down,
+        what,
+        affects: affects.into(),
+        remedy,
+    }
 }
 
 fn describe(
@@ -128,7 +132,13 @@ fn describe(
             "everything works, until one more of these processes fails".into(),
         ),
     };
-    Some(finding(severity, code, [what, affects, start]))
+    Some(HealthFinding {
+        code: code.into(),
+        severity,
+        what,
+        affects,
+        remedy: start,
+    })
 }
 
 /// Names ranges of groups if they are few, else the first groups.

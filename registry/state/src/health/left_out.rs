@@ -2,7 +2,6 @@
 
 use eggs_proto::registry::{HealthFinding, Severity};
 
-use super::finding;
 use super::words::{count, list};
 use crate::ClusterView;
 
@@ -13,16 +12,14 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let lost: Vec<_> = view.left_out.iter().map(|lost| lost.node).collect();
     let number = count(lost.len(), "lost process", "lost processes");
     let (old, role) = (first.node, first.node.role().prefix());
-    findings.push(finding(
-        Severity::Degraded,
-        "GROUP_REPLICAS_LOST",
-        [
-            format!("a recovery has left out {number}: {}", list(&lost)),
-            "everything works, but the metadata has fewer copies, perhaps only one".into(),
-            format!(
-                "eggscli meta status --cluster-secret-file FILE  # start a new {role}N with --join, \
+    findings.push(HealthFinding {
+        code: "GROUP_REPLICAS_LOST".into(),
+        severity: Severity::Degraded,
+        what: format!("a recovery has left out {number}: {}", list(&lost)),
+        affects: "everything works, but the metadata has fewer copies, perhaps only one".into(),
+        remedy: format!(
+            "eggscli meta status --cluster-secret-file FILE  # start a new {role}N with --join, \
                  then: eggscli meta replace {old} {role}N --cluster-secret-file FILE"
-            ),
-        ],
-    ));
+        ),
+    });
 }

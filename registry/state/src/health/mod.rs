@@ -25,7 +25,7 @@ pub use groups::GroupCondition;
 pub use groups::{IF_LOST, registry_without_quorum};
 pub use replicas::replica_troubles;
 
-use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
+use eggs_proto::registry::HealthReport;
 
 use crate::ClusterView;
 
@@ -89,15 +89,4 @@ pub fn health(view: &ClusterView) -> HealthReport {
     data::check(view, &mut findings);
     backup::check(view, &mut findings);
     HealthReport::of(findings)
-}
-
-/// Builds a finding from what is wrong, what it affects, and the remedy.
-fn finding(severity: Severity, code: &str, [what, affects, remedy]: [String; 3]) -> HealthFinding {
-    HealthFinding {
-        code: code.to_owned(),
-        severity,
-        what,
-        affects,
-        remedy,
-    }
 }

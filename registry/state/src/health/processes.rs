@@ -3,7 +3,6 @@
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{NodeId, ProcessRole};
 
-use super::finding;
 use super::words::{count, list};
 use crate::ClusterView;
 
@@ -21,19 +20,17 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     };
     let replicas = of(&[ProcessRole::Registry, ProcessRole::Shard, ProcessRole::Cdc]);
     if let Some(first) = replicas.first() {
-        findings.push(finding(
-            Severity::Degraded,
-            "NODE_DOWN",
-            [
-                format!(
-                    "{} not heard from: {}",
-                    count(replicas.len(), "process is", "processes are"),
-                    list(&replicas)
-                ),
-                "its replicas do not take part; everything works while the others do".into(),
-                format!("eggsrun --dir DIR start {}", first.place()),
-            ],
-        ));
+        findings.push(HealthFinding {
+            code: "NODE_DOWN".into(),
+            severity: Severity::Degraded,
+            what: format!(
+                "{} not heard from: {}",
+                count(replicas.len(), "process is", "processes are"),
+                list(&replicas)
+            ),
+            affects: "its replicas do not take part; everything works while the others do".into(),
+            remedy: format!("eggsrun --dir DIR start {}", first.place()),
+        });
     }
     let collectors = of(&[ProcessRole::Gc]);
     // Any collector takes over the work of the others.
@@ -50,15 +47,14 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
                 "the cluster has no collector".into(),
             ),
         };
-        findings.push(finding(
-            Severity::Degraded,
-            "GC_DOWN",
-            [
-                what,
+        findings.push(HealthFinding {
+            code: "GC_DOWN".into(),
+            severity: Severity::Degraded,
+            what,
+            affects:
                 "deleted space does not come back, and damage is neither reported nor repaired"
                     .into(),
-                format!("eggsrun --dir DIR start {first}"),
-            ],
-        ));
+            remedy: format!("eggsrun --dir DIR start {first}"),
+        });
     }
 }

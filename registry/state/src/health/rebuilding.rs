@@ -2,7 +2,6 @@
 
 use eggs_proto::registry::{HealthFinding, Severity};
 
-use super::finding;
 use super::words::{count, list};
 use crate::ClusterView;
 
@@ -16,16 +15,15 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         .iter()
         .map(|(lost, successor)| format!("{successor} takes the place of {lost}"))
         .collect();
-    findings.push(finding(
-        Severity::Degraded,
-        "REPLICA_REBUILDING",
-        [
-            format!(
-                "the metadata of {number} was lost and is copied from its peers: {}",
-                list(&pairs)
-            ),
-            "everything works; until it is over the groups concerned bear one failure less".into(),
-            "eggscli meta status --cluster-secret-file FILE".into(),
-        ],
-    ));
+    findings.push(HealthFinding {
+        code: "REPLICA_REBUILDING".into(),
+        severity: Severity::Degraded,
+        what: format!(
+            "the metadata of {number} was lost and is copied from its peers: {}",
+            list(&pairs)
+        ),
+        affects: "everything works; until it is over the groups concerned bear one failure less"
+            .into(),
+        remedy: "eggscli meta status --cluster-secret-file FILE".into(),
+    });
 }

@@ -6,9 +6,9 @@ use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::replicas::{ReplicaTrouble, TroubleKind};
 use eggs_proto::{GroupId, NodeId};
 
+use super::GroupCondition;
 use super::groups::{blocked_operations, named};
 use super::words::{count, list};
-use super::{GroupCondition, finding};
 use crate::ClusterView;
 
 /// The worst current trouble of each replica that has one.
@@ -65,54 +65,47 @@ fn describe(kind: TroubleKind, groups: &[GroupId], nodes: &[NodeId]) -> Option<H
     let names = named(groups);
     let status = format!("eggscli meta status {group} --cluster-secret-file FILE");
     let log = format!("tail DIR/log/{node}.log");
-    let (severity, code, words) = match kind {
-        TroubleKind::Forked => (
-            Severity::Down,
-            "GROUP_FORKED",
-            [
-                format!("{number} lost acknowledged changes that are kept on {processes}: {names}"),
+    Some(match kind {
+        TroubleKind::Forked => HealthFinding {
+            code: "GROUP_FORKED".into(),
+            severity: Severity::Down,
+            what: format!(
+                "{number} lost acknowledged changes that are kept on {processes}: {names}"
+            ),
+            affects:
                 "a host was reset to a snapshot, and clients do not see these changes; choose a \
                  history as docs/operate/reset-host.md says"
                     .into(),
-                status,
-            ],
-        ),
-        TroubleKind::Stalled => (
-            Severity::Down,
-            "GROUP_STALLED",
-            [
-                format!("{number} without progress, led by {processes}: {names}"),
-                blocked_operations(groups),
-                log,
-            ],
-        ),
-        TroubleKind::Differs => (
-            Severity::Degraded,
-            "REPLICA_DIFFERS",
-            [
-                format!("the replicas of {number} differ, on {processes}: {names}"),
-                "a replica with wrong rows may give wrong answers".into(),
-                "eggscli meta verify --cluster-secret-file FILE".into(),
-            ],
-        ),
-        TroubleKind::Lags => (
-            Severity::Degraded,
-            "REPLICA_LAGGING",
-            [
-                format!("replicas of {number} are behind their leaders, on {processes}: {names}"),
-                "everything works; until they catch up, these groups bear one failure less".into(),
-                status,
-            ],
-        ),
-        TroubleKind::Unverified => (
-            Severity::Degraded,
-            "REPLICA_UNVERIFIED",
-            [
-                format!("replicas of {number} give no digest in time, on {processes}: {names}"),
-                "wrong rows in these replicas would go unnoticed".into(),
-                log,
-            ],
-        ),
-    };
-    Some(finding(severity, code, words))
+            remedy: status,
+        },
+        TroubleKind::Stalled => HealthFinding {
+            code: "GROUP_STALLED".into(),
+            severity: Severity::Down,
+            what: format!("{number} without progress, led by {processes}: {names}"),
+            affects: blocked_operations(groups),
+            remedy: log,
+        },
+        TroubleKind::Differs => HealthFinding {
+            code: "REPLICA_DIFFERS".into(),
+            severity: Severity::Degraded,
+            what: format!("the replicas of {number} differ, on {processes}: {names}"),
+            affects: "a replica with wrong rows may give wrong answers".into(),
+            remedy: "eggscli meta verify --cluster-secret-file FILE".into(),
+        },
+        TroubleKind::Lags => HealthFinding {
+            code: "REPLICA_LAGGING".into(),
+            severity: Severity::Degraded,
+            what: format!("replicas of {number} are behind their leaders, on {processes}: {names}"),
+            affects: "everything works; until they catch up, these groups bear one failure less"
+                .into(),
+            remedy: status,
+        },
+        TroubleKind::Unverified => HealthFinding {
+            code: "REPLICA_UNVERIFIED".into(),
+            severity: Severity::Degraded,
+            what: format!("replicas of {number} give no digest in time, on {processes}: {names}"),
+            affects: "wrong rows in these replicas would go unnoticed".into(),
+            remedy: log,
+        },
+    })
 }

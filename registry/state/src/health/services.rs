@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use eggs_proto::registry::{HealthFinding, Severity};
 use eggs_proto::{BlockServiceInfo, FailureDomainId, NodeId, ServiceState, StorageClass};
 
-use super::finding;
 use super::words::{count, list};
 use crate::schemes::parity_min;
 use crate::{ClusterView, FillLevel, ServiceCondition};
@@ -72,15 +71,14 @@ fn stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let Some(node) = first_node(&services) else {
         return;
     };
-    findings.push(finding(
-        Severity::Degraded,
-        "BLOCK_SERVICE_STALE",
-        [
-            format!("nothing is heard of {}", disks(&services)),
-            "files with blocks there are read by way of parity and have less redundancy".into(),
-            format!("eggsrun --dir DIR start {node}"),
-        ],
-    ));
+    findings.push(HealthFinding {
+        code: "BLOCK_SERVICE_STALE".into(),
+        severity: Severity::Degraded,
+        what: format!("nothing is heard of {}", disks(&services)),
+        affects: "files with blocks there are read by way of parity and have less redundancy"
+            .into(),
+        remedy: format!("eggsrun --dir DIR start {node}"),
+    });
 }
 
 /// Files lose more blocks than they have parity when too many failure domains are silent.
@@ -99,22 +97,20 @@ fn unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         return;
     };
     let spared = parity_min(&view.demands, *class);
-    findings.push(finding(
-        Severity::Down,
-        "DATA_UNREADABLE",
-        [
-            format!(
-                "files survive the loss of {}; silent are {}",
-                count(spared, "failure domain", "failure domains"),
-                disks(&lost)
-            ),
-            "parts of files cannot be read until enough of these disks are back".into(),
-            match lost.iter().find(|info| !view.is_up(info.node)) {
-                Some(info) => format!("eggsrun --dir DIR start {}", info.node),
-                None => format!("tail DIR/log/{node}.log"),
-            },
-        ],
-    ));
+    findings.push(HealthFinding {
+        code: "DATA_UNREADABLE".into(),
+        severity: Severity::Down,
+        what: format!(
+            "files survive the loss of {}; silent are {}",
+            count(spared, "failure domain", "failure domains"),
+            disks(&lost)
+        ),
+        affects: "parts of files cannot be read until enough of these disks are back".into(),
+        remedy: match lost.iter().find(|info| !view.is_up(info.node)) {
+            Some(info) => format!("eggsrun --dir DIR start {}", info.node),
+            None => format!("tail DIR/log/{node}.log"),
+        },
+    });
 }
 
 fn fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -122,15 +118,13 @@ fn fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let Some(node) = first_node(&services) else {
         return;
     };
-    findings.push(finding(
-        Severity::Degraded,
-        "BLOCK_SERVICE_FENCED",
-        [
-            format!("I/O errors: {} take no new blocks", disks(&services)),
-            "what is there is still read, and made again elsewhere where it cannot be".into(),
-            format!("grep -i error DIR/log/{node}.log"),
-        ],
-    ));
+    findings.push(HealthFinding {
+        code: "BLOCK_SERVICE_FENCED".into(),
+        severity: Severity::Degraded,
+        what: format!("I/O errors: {} take no new blocks", disks(&services)),
+        affects: "what is there is still read, and made again elsewhere where it cannot be".into(),
+        remedy: format!("grep -i error DIR/log/{node}.log"),
+    });
 }
 
 fn unhonoured(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -140,19 +134,18 @@ fn unhonoured(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     let Some(node) = first_node(&services) else {
         return;
     };
-    findings.push(finding(
-        Severity::Down,
-        "FENCE_GUARD",
-        [
-            format!(
-                "too many failure domains report I/O errors at once; {} stay in use",
-                disks(&services)
-            ),
+    findings.push(HealthFinding {
+        code: "FENCE_GUARD".into(),
+        severity: Severity::Down,
+        what: format!(
+            "too many failure domains report I/O errors at once; {} stay in use",
+            disks(&services)
+        ),
+        affects:
             "writes to these disks fail and are retried elsewhere; one cause for all is likely"
                 .into(),
-            format!("grep -i error DIR/log/{node}.log"),
-        ],
-    ));
+        remedy: format!("grep -i error DIR/log/{node}.log"),
+    });
 }
 
 fn slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -160,19 +153,18 @@ fn slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     if services.is_empty() {
         return;
     }
-    findings.push(finding(
-        Severity::Degraded,
-        "BLOCK_SERVICE_SLOW",
-        [
-            format!(
-                "many times slower than their peers: {} take no new blocks",
-                disks(&services)
-            ),
+    findings.push(HealthFinding {
+        code: "BLOCK_SERVICE_SLOW".into(),
+        severity: Severity::Degraded,
+        what: format!(
+            "many times slower than their peers: {} take no new blocks",
+            disks(&services)
+        ),
+        affects:
             "what is there is still read; they are taken back when they have been well for a while"
                 .into(),
-            "eggscli disk list".into(),
-        ],
-    ));
+        remedy: "eggscli disk list".into(),
+    });
 }
 
 fn slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -182,18 +174,16 @@ fn slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     if services.is_empty() {
         return;
     }
-    findings.push(finding(
-        Severity::Degraded,
-        "SLOW_GUARD",
-        [
-            format!(
+    findings.push(HealthFinding {
+code: "SLOW_GUARD".into(),
+severity: Severity::Degraded,
+what: format!(
                 "many times slower than their peers, but too few failure domains are left without them: {} stay in use",
                 disks(&services)
             ),
-            "writes that meet these disks are slow; they are set aside when other disks are back".into(),
-            "eggscli disk list".into(),
-        ],
-    ));
+affects: "writes that meet these disks are slow; they are set aside when other disks are back".into(),
+remedy: "eggscli disk list".into(),
+});
 }
 
 fn nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -205,13 +195,11 @@ fn nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     if services.is_empty() {
         return;
     }
-    findings.push(finding(
-        Severity::Degraded,
-        "DISK_NEARLY_FULL",
-        [
-            format!("less than 5 % is left on {}", disks(&services)),
-            "new blocks go elsewhere; reading and deleting work".into(),
-            "eggscli disk list".into(),
-        ],
-    ));
+    findings.push(HealthFinding {
+        code: "DISK_NEARLY_FULL".into(),
+        severity: Severity::Degraded,
+        what: format!("less than 5 % is left on {}", disks(&services)),
+        affects: "new blocks go elsewhere; reading and deleting work".into(),
+        remedy: "eggscli disk list".into(),
+    });
 }

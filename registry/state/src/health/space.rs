@@ -3,7 +3,6 @@
 use eggs_proto::registry::{HealthFinding, Severity, SpaceLevel};
 use eggs_proto::{GroupInfo, NodeId, ProcessRole};
 
-use super::finding;
 use super::words::{count, list};
 use crate::ClusterView;
 
@@ -36,24 +35,22 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         SpaceLevel::Ample | SpaceLevel::Low => "",
         SpaceLevel::Critical => ", the reserve is used up",
     };
-    findings.push(finding(
+    findings.push(HealthFinding {
+        code: "METADATA_DISK_FULL".into(),
         severity,
-        "METADATA_DISK_FULL",
-        [
-            format!(
-                "{} little space for metadata: {} ({} MiB are left on the disk of {first}{used_up})",
-                count(short.len(), "process has", "processes have"),
-                list(&short),
-                least.available_bytes >> 20,
-            ),
-            affects,
-            if can_move_replica(view, *first, &short) {
-                "eggscli meta balance --cluster-secret-file FILE".into()
-            } else {
-                format!("df -h DIR/{first}")
-            },
-        ],
-    ));
+        what: format!(
+            "{} little space for metadata: {} ({} MiB are left on the disk of {first}{used_up})",
+            count(short.len(), "process has", "processes have"),
+            list(&short),
+            least.available_bytes >> 20,
+        ),
+        affects,
+        remedy: if can_move_replica(view, *first, &short) {
+            "eggscli meta balance --cluster-secret-file FILE".into()
+        } else {
+            format!("df -h DIR/{first}")
+        },
+    });
 }
 
 /// Returns true if a shard server with space could take over a replica of this process.

@@ -18,6 +18,9 @@ use serde::{Deserialize, Serialize};
 use crate::tables::{self, GRANTS};
 use crate::transaction::{CommandError, Transaction};
 
+/// A code or session ends if the date steps back this far before its start, in milliseconds.
+const STEP_BACK_MS_MAX: u64 = 10 * 60_000;
+
 /// A change of the tokens for the dashboard. Append only.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum GrantChange {
@@ -88,6 +91,12 @@ pub(crate) fn change_grants(
     }
 }
 
+/// Returns false if the token has expired, or if clocks were far ahead when it was issued.
+fn is_valid(grant: &DashboardGrant, now: Time) -> bool {
+    let is_current = |end| now < end && grant.issued <= now.plus_ms(STEP_BACK_MS_MAX);
+    grant.expires().is_none_or(is_current)
+}
+
 fn issue_token(
     tx: &mut Transaction<'_>,
     token: TokenHash,
@@ -125,7 +134,7 @@ fn issue_token(
 /// Removes expired tokens. At the limit, it also removes the oldest of the holder that has most. A
 /// refusal would let one holder keep all others out.
 fn make_room(store: &mut dyn Store, kind: &TokenKind, now: Time) -> Result<(), Fault> {
-    remove_grants(store, |grant| !grant.is_valid(now))?;
+    remove_grants(store, |grant| !is_valid(grant, now))?;
     let alike = find_grants(store, |grant| grant.kind == *kind)?;
     if alike.len() < SESSIONS_MAX {
         return Ok(());
@@ -159,7 +168,7 @@ pub fn dashboard_grant(
     now: Time,
 ) -> Result<Option<DashboardGrant>, Fault> {
     let known = tables::get(store, GRANTS, token)?.map(|GrantRecord(grant)| grant);
-    Ok(known.filter(|grant| grant.is_valid(now)))
+    Ok(known.filter(|grant| is_valid(grant, now)))
 }
 
 /// All tokens for metrics, the oldest first.

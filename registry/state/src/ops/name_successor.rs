@@ -132,7 +132,7 @@ fn wait_for(
     }
     for (group, record) in groups {
         if record.replicas.iter().any(|node| ours.contains(node))
-            && let Some(wait) = wait_for_group(tx, (group, &record), &ours)?
+            && let Some(wait) = wait_for_group(tx, group, &record, &ours)?
         {
             return Ok(Some(wait));
         }
@@ -143,7 +143,8 @@ fn wait_for(
 /// Says why the group cannot spare the replica until another one is complete.
 fn wait_for_group(
     tx: &Transaction<'_>,
-    (group, record): (GroupId, &GroupRecord),
+    group: GroupId,
+    record: &GroupRecord,
     ours: &BTreeSet<NodeId>,
 ) -> Result<Option<SuccessionWait>, Fault> {
     let mut heard = 0;

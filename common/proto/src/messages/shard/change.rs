@@ -26,11 +26,6 @@ pub trait ChangeRequest: Into<ShardChange> {
     type Reply: Into<ShardReply> + TryFrom<ShardReply>;
 }
 
-/// Any change, with any reply.
-impl ChangeRequest for ShardChange {
-    type Reply = ShardReply;
-}
-
 /// Calls the macro `$generate` with the list of all changes: `Kind(Request) -> Reply`.
 ///
 /// The position of a change is its number on the wire and in the log: add new ones at the end.
@@ -109,39 +104,12 @@ macro_rules! shard_changes {
 }
 
 macro_rules! define {
-    ($($kind:ident($request:ty) -> $reply:ty,)*) => {
-        /// Any change of a shard.
-        #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-        pub enum ShardChange {
-            $(
-                #[doc = concat!("See [`", stringify!($request), "`].")]
-                $kind($request),
-            )*
+    ($($list:tt)*) => {
+        request_enum! {
+            /// Any change of a shard.
+            ShardChange: ChangeRequest -> ShardReply;
+            $($list)*
         }
-
-        impl ShardChange {
-            /// The names of all kinds of change, in order.
-            pub const KINDS: &'static [&'static str] = &[$(stringify!($kind)),*];
-
-            /// The name of this kind of change.
-            pub const fn kind(&self) -> &'static str {
-                match self {
-                    $(Self::$kind(_) => stringify!($kind)),*
-                }
-            }
-        }
-
-        $(
-            impl From<$request> for ShardChange {
-                fn from(request: $request) -> Self {
-                    Self::$kind(request)
-                }
-            }
-
-            impl ChangeRequest for $request {
-                type Reply = $reply;
-            }
-        )*
     };
 }
 
