@@ -103,7 +103,7 @@ impl FoundingRecord {
 
 /// The text is no [`FoundingRecord`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it does not name a founding, as `member 0.1.4711` does")]
+#[error("expected a founding record such as `member 0.1.4711`")]
 pub struct NotAFounding;
 
 impl fmt::Display for Founding {

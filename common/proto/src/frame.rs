@@ -128,7 +128,7 @@ pub enum BadHeader {
     #[error("unknown flags {0:#x}")]
     Flags(u8),
     /// A message that does not belong here, such as a second hello.
-    #[error("message number {0} does not belong here")]
+    #[error("unexpected message number {0}")]
     Message(u16),
     /// The body is too short for the id of the trace.
     #[error("the id of the trace is missing")]

@@ -42,7 +42,7 @@ pub struct Welcome {
     pub version: u8,
     /// Whether the connection is open.
     pub verdict: AdmissionVerdict,
-    /// The founding of the accepting end, if the other end has told its own.
+    /// The founding of the accepting end, if the other end has sent its own.
     pub founding: Option<ToldFounding>,
     /// How all further frames travel.
     pub protection: WireProtection,
@@ -58,7 +58,7 @@ pub enum WireProtection {
     Clear,
 }
 
-/// A founding, as one server tells it to another.
+/// A founding, as one server sends it to another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ToldFounding {
     /// The newest that the sender knows.

@@ -50,7 +50,7 @@ impl fmt::Display for PieceId {
 
 /// The text does not have 64 hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("not the name of a piece: 64 hexadecimal digits")]
+#[error("the name of a backup piece must be 64 hexadecimal digits")]
 pub struct NotAPiece;
 
 impl FromStr for PieceId {

@@ -43,7 +43,7 @@ pub enum Refusal {
     #[error("no such file or directory")]
     NotFound,
     /// The name is taken.
-    #[error("the name exists already")]
+    #[error("the name already exists")]
     Exists,
     /// Needs a directory.
     #[error("not a directory")]
@@ -58,28 +58,28 @@ pub enum Refusal {
     #[error("the inode belongs to another shard")]
     WrongShard,
     /// The cookie is not that of this transient file.
-    #[error("the cookie is not the one of this transient file")]
+    #[error("the write cookie does not match the transient file")]
     BadCookie,
     /// The file is not, or no longer, transient.
     #[error("the file is not being written")]
     NotTransient,
     /// The transient file's deadline has passed.
-    #[error("the time to finish this file has passed")]
+    #[error("the file expired before its writer published it")]
     Expired,
     /// The extent does not start at the end of the file, or its sizes do not match.
     #[error("the extent does not fit: {0}")]
     BadExtent(ExtentProblem),
     /// A proof is missing, forged, or for another block.
-    #[error("a proof does not match block {index} of the extent")]
+    #[error("the proof for block {index} of the extent is invalid")]
     BadProof {
         /// Position of the block in the extent.
         index: u8,
     },
     /// Not all extents are certified yet.
-    #[error("an extent is not certified yet")]
+    #[error("the writer has not yet proved that all blocks of the file are stored")]
     NotCertified,
     /// Too few healthy block services of the class in distinct failure domains.
-    #[error("no space: {healthy} failure domains can take a block, {needed} are needed")]
+    #[error("no space: {healthy} failure domains can store a block, {needed} are needed")]
     NoSpace {
         /// Failure domains that could take a block.
         healthy: u16,
@@ -87,16 +87,16 @@ pub enum Refusal {
         needed: u16,
     },
     /// A transaction of the CDC has locked the dentry. Try again.
-    #[error("the name is part of a rename or removal in progress")]
+    #[error("a rename or removal in progress has locked the name; try again")]
     Locked,
     /// The change spans shards, so the CDC must do it.
-    #[error("the change needs the coordinator")]
+    #[error("the change spans shards, so the client must send it to the coordinator")]
     NeedsCoordinator,
     /// A directory would become its own ancestor.
     #[error("a directory cannot be moved below itself")]
     Loop,
     /// Only servers may send this request.
-    #[error("only servers may ask for this")]
+    #[error("only servers and holders of the cluster secret may send this request")]
     Forbidden,
     /// An argument is outside of its limits.
     #[error("invalid argument: {0}")]
@@ -108,29 +108,27 @@ pub enum Refusal {
     #[error("the policy is not valid: {0}")]
     BadPolicy(#[from] BadPolicy),
     /// The dentry names another inode than the caller expected.
-    #[error("the name has been given to something else meanwhile")]
+    #[error("the file or its name was changed concurrently")]
     Changed,
     /// The snapshot does not exist, or its state does not allow this: it is being collected, or its
     /// inode has another name.
-    #[error(
-        "there is no such old version, or it is being collected, or it lives on under another name"
-    )]
+    #[error("the old version does not exist, is being garbage-collected, or was renamed")]
     NoSnapshot,
     /// The inode has no such extended attribute.
     #[error("no such extended attribute")]
     NoAttribute,
     /// The inode cannot have more extended attributes, or not as large ones.
-    #[error("no room for the extended attribute")]
+    #[error("the extended attributes would exceed the limit of the inode")]
     AttributesFull,
     /// The metadata disks are nearly full. Changes that need space are refused until there is
     /// enough.
-    #[error("the disks of the metadata are full")]
+    #[error("the metadata disks are full")]
     MetadataFull,
     /// All names of a file must be in one directory, on the shard of the file.
-    #[error("a file with several names cannot have them in different directories")]
+    #[error("this operation does not support hard links in different directories")]
     CrossDirectory,
     /// The file has `LINKS_MAX` names.
-    #[error("the file has too many names")]
+    #[error("the file has too many hard links")]
     TooManyLinks,
     /// A quota of the directory, or of one above it, has no room for this.
     #[error("the quota of the directory is exceeded")]
@@ -156,10 +154,10 @@ pub enum ExtentProblem {
     #[error("it does not begin where the file ends")]
     NotAtEnd,
     /// Size, layout and number of blocks do not go together.
-    #[error("its sizes do not add up")]
+    #[error("its size does not match its layout")]
     Sizes,
     /// There is no extent at this offset.
-    #[error("there is none at that offset")]
+    #[error("the file has no extent at that offset")]
     Missing,
     /// More inline bytes than any policy may allow.
     #[error("it is too large to be inline")]
@@ -179,7 +177,7 @@ pub enum InvalidArgument {
     #[error("a symlink target needs 1 to 4095 bytes without NUL")]
     Target,
     /// The inode is of a kind for which the request makes no sense.
-    #[error("the inode is of another kind")]
+    #[error("the inode has the wrong file type")]
     Kind,
     /// A list is too long.
     #[error("a list is too long")]
@@ -249,13 +247,13 @@ pub enum CallError {
         leader: Option<NodeId>,
     },
     /// The process does not host that group or disk.
-    #[error("not served here")]
+    #[error("this process does not host the group or disk")]
     NotHosted,
     /// Too many requests are waiting. Try again later.
     #[error("overloaded")]
     Overloaded,
-    /// The deadline has passed. The change may have taken effect. A repetition with the same id
-    /// tells.
+    /// The deadline has passed. The change may have taken effect. A retry with the same id returns
+    /// the outcome.
     #[error("the deadline passed")]
     Deadline,
     /// The process cannot serve right now.
@@ -265,7 +263,7 @@ pub enum CallError {
     #[error("the message does not decode")]
     Malformed,
     /// The connection has no permission for this request.
-    #[error("not permitted for this connection")]
+    #[error("the credential of this connection does not permit the request")]
     Forbidden,
 }
 

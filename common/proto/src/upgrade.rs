@@ -33,7 +33,7 @@ impl ProgramVersion {
 /// Whether a program may run in the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Admission {
-    /// It may.
+    /// The registry has accepted the process.
     Admitted,
     /// It does not support the level of the cluster.
     WrongLevel {

@@ -1,7 +1,8 @@
 //! Conversions between an enum and what its variants hold.
 
 /// Implements `From` and `TryFrom` between an enum and the values of some of its variants. The
-/// first variant holds nothing and stands for `()`. The error is for a value of another variant.
+/// first variant holds nothing and corresponds to `()`. The error is for a value of another
+/// variant.
 #[macro_export]
 macro_rules! variants {
     ($enum:ident, $error:ty = $other:expr; $unit:ident $($kind:ident($value:ty))*) => {

@@ -15,24 +15,24 @@ use eggs_rpc::{Credentials, HttpsAcceptor};
 #[derive(Debug, Parser)]
 #[command(name = "eggsshuckle", version)]
 pub struct Args {
-    /// Number of this process among the registry's, as in --peers.
+    /// Number of this registry process, as listed in --peers.
     #[arg(long, value_name = "N")]
     id: u32,
-    /// Where the log and the state are kept; created if missing.
+    /// Data directory for the Raft log and the state; created if missing.
     #[arg(long, value_name = "DIR")]
     dir: PathBuf,
-    /// Where to serve the wire protocol.
+    /// Address to listen on for clients and other servers.
     #[arg(long, value_name = "ADDR")]
     listen: SocketAddr,
-    /// Where to serve the dashboard, JSON, metrics and health, with HTTPS.
+    /// HTTPS address for the dashboard, the JSON API, metrics and health checks.
     #[arg(long, value_name = "ADDR")]
     http: SocketAddr,
     /// Serve plain HTTP, and show status and metrics without a sign-in. --http must be a loopback
     /// address.
     #[arg(long, conflicts_with = "tls_certificate")]
     open_dashboard: bool,
-    /// The chain of certificates for HTTPS, as PEM. A new one is used within a minute. Without it,
-    /// the process makes a self-signed one, dashboard.crt in --dir.
+    /// Certificate chain for HTTPS, as PEM. A changed file is reloaded within a minute. Without
+    /// this option, the process creates the self-signed certificate dashboard.crt in --dir.
     #[arg(
         long,
         value_name = "FILE",
@@ -40,7 +40,7 @@ pub struct Args {
         requires = "tls_key"
     )]
     tls_certificate: Option<PathBuf>,
-    /// Its private key, as PEM.
+    /// Private key of --tls-certificate, as PEM.
     #[arg(
         long,
         value_name = "FILE",
@@ -51,32 +51,32 @@ pub struct Args {
     /// All registry processes, this one included: 0=ADDR,1=ADDR,…
     #[arg(long, value_name = "N=ADDR,…", value_delimiter = ',', value_parser = parse_peer)]
     peers: Vec<(u32, SocketAddr)>,
-    /// Never found a registry, but begin with an empty replica, until `eggscli meta replace` takes
-    /// it in; without it, --peers are the first members if all of them are new. To be given once
-    /// there is a registry.
+    /// Join an existing registry: start with an empty replica, and wait for `eggscli meta replace`.
+    /// Without this option, the --peers create a new registry if all their directories are empty.
+    /// Always set it once the registry exists.
     #[arg(long)]
     join: bool,
-    /// Found a registry anew, because all processes of the one before have lost their directories:
-    /// metadata processes that say they were bound by a registry are taken at their word. Make sure
-    /// that none which was replaced is started.
+    /// Create a new registry after all registry processes have lost their data directories. It
+    /// cannot verify the names of existing metadata servers, so do not start any server that was
+    /// replaced earlier.
     #[arg(long, conflicts_with = "join")]
     found_anew: bool,
-    /// If --dir is empty although another directory has acted as this process, it is lost after so
-    /// many seconds: the process gives up its name and is filled by the others under a new one.
-    /// Without it, it says what to type: the disk may just not be mounted. A directory with damaged
-    /// content is always rebuilt.
+    /// If this process had data and --dir is now empty, wait SECONDS and then rebuild the replica
+    /// from its peers under a new name. Without this option, the process exits with instructions,
+    /// because the disk may only be unmounted. A corrupt directory is always rebuilt.
     #[arg(long, value_name = "SECONDS")]
     rebuild_empty_after: Option<u32>,
-    /// File with the credential of this process, which replaces it at each renewal.
+    /// File with the credential of this process. The process rewrites it at each renewal.
     #[arg(long, value_name = "FILE")]
     secret_file: PathBuf,
-    /// Most connections of clients [default: one for each 256 KiB of memory, at least 16384]
+    /// Maximum number of client connections [default: one for each 256 KiB of memory, at least
+    /// 16384]
     #[arg(long, value_name = "N")]
     connections_max: Option<std::num::NonZeroUsize>,
-    /// Name of the cluster, for people.
+    /// Name of the cluster, as the dashboard shows it.
     #[arg(long, value_name = "NAME", default_value = "eggsfs")]
     cluster_name: String,
-    /// A disk or process that is silent for so many milliseconds is stale.
+    /// Mark a disk or process as stale after MS milliseconds without a heartbeat.
     #[arg(long, value_name = "MS", default_value_t = eggs_registry_state::STALE_MS)]
     stale_ms: u64,
     /// Options of the log

@@ -37,7 +37,7 @@ pub enum RunError {
     Fault(String),
     /// The self-signed certificate cannot be made or stored.
     #[error(
-        "cannot keep a certificate for the dashboard in --dir: {0}; make room there, or give --tls-certificate"
+        "cannot store a certificate for the dashboard in --dir: {0}; free some space, or pass --tls-certificate"
     )]
     Certificate(io::Error),
 }

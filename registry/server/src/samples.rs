@@ -262,7 +262,7 @@ impl SampleHistory {
 
     async fn save(self: Arc<Self>) {
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || self.write()).await {
-            tracing::warn!(%error, "samples for the dashboard are not written");
+            tracing::warn!(%error, "cannot save the history of the dashboard's graphs");
         }
     }
 

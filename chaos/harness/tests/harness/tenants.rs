@@ -144,7 +144,7 @@ fn changes_are_audited(cluster: &TestCluster) -> Result<()> {
         r#""free" "write" ["/free/watched/below/a"] null"#,
         r#""free" "rename" ["/free/watched/below/a","/free/a"] null"#,
         r#""free" "rename" ["/free/outside","/free/watched/b"] null"#,
-        r#""free" "mkdir" ["/free/watched/below"] "the name exists already""#,
+        r#""free" "mkdir" ["/free/watched/below"] "the name already exists""#,
         r#"null "unlink" ["/free/watched/b"] null"#,
     ];
     assert_eq!(trail(cluster)?[before..], expected);

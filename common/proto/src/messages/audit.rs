@@ -495,7 +495,7 @@ pub struct TreeAuditPage {
     pub reported: Vec<ReportedTree>,
     /// The totals that directories store for their children.
     pub known: Vec<TreeReport>,
-    /// Where to go on; `None` at the end.
+    /// Where to continue; `None` at the end.
     pub next: Option<TreeCursor>,
 }
 

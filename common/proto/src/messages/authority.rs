@@ -10,7 +10,7 @@ use crate::{Checksum, Time};
 /// A request about the certificate of the connection, or about the authority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuthorityRequest {
-    /// Asks for news. It needs no leader. → `News`
+    /// Fetches the current trust bundle and date. It needs no leader. → `News`
     CheckIn {
         /// The checksum of the caller's encoded [`TrustBundle`].
         known: Checksum,
@@ -32,12 +32,12 @@ pub enum AuthorityRequest {
         public_keys: Vec<Vec<u8>>,
     },
     /// The operator only: makes a new authority, once an earlier replacement is finished.
-    /// A repeat is fine. → `News`
+    /// Idempotent. → `News`
     Replace {
         /// The authority to replace.
         generation: u32,
     },
-    /// The operator only: ends the trust in the previous authority. A repeat is fine. → `News`
+    /// The operator only: ends the trust in the previous authority. Idempotent. → `News`
     Finish {
         /// The authority that stays.
         generation: u32,
@@ -47,7 +47,7 @@ pub enum AuthorityRequest {
 /// Answers of the authority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuthorityReply {
-    /// What the process knows.
+    /// The current trust bundle and date.
     News {
         /// `None` if the caller has the same.
         trust: Option<TrustBundle>,
@@ -63,7 +63,7 @@ pub enum AuthorityReply {
 pub struct SignedCertificate {
     /// X.509 in DER, signed by the current authority of `trust`.
     pub certificate: Vec<u8>,
-    /// What the holder accepts.
+    /// The authorities and revocations by which the holder judges its peers.
     pub trust: TrustBundle,
     /// Only for the operator and the registry.
     pub authority_key: Option<PrivateKey>,
@@ -143,6 +143,6 @@ pub enum CertificateChange {
     },
     /// Adds an identity from a backup, with its revocation. A later revocation stays.
     RestoreIdentity(crate::IssuedIdentity),
-    /// An authority has ended. So do all sessions and codes of the dashboard.
+    /// Ends all dashboard sessions and sign-in codes, after an authority was replaced.
     EndSessions,
 }

@@ -9,7 +9,7 @@ use crate::{BlockFacts, BlockId, BlockServiceId, Checksum, InodeId, MacTag, Time
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BlockRequest {
     /// Stores a block, whose bytes are the payload. The block is durable before the answer.
-    /// Succeeds if it exists. → `Written`
+    /// Succeeds if the block exists already. → `Written`
     Write {
         /// Facts about the block.
         facts: BlockFacts,
@@ -32,7 +32,7 @@ pub enum BlockRequest {
         /// a shard has let them see the extent.
         checksum: Option<Checksum>,
     },
-    /// Erases a block. Succeeds if it is gone. → `Erased`
+    /// Erases a block. Succeeds if the block does not exist. → `Erased`
     Erase {
         /// Facts about the block. A block that was never written gets a proof, too.
         facts: BlockFacts,
@@ -53,9 +53,9 @@ pub enum BlockRequest {
     List {
         /// The service.
         service: BlockServiceId,
-        /// The last one seen.
+        /// The last entry of the previous page.
         after: Option<BlockId>,
-        /// Most entries wanted.
+        /// Maximum number of entries to return.
         limit: u32,
     },
     /// Reports a block that a reader found damaged, missing or unreadable. The service checks it
@@ -77,7 +77,7 @@ pub enum BlockRequest {
         /// One of its services.
         service: BlockServiceId,
     },
-    /// Where blocks lie on their disk. Servers only. → `Positions`
+    /// Returns the physical positions of blocks. Servers only. → `Positions`
     Locate {
         /// The service.
         service: BlockServiceId,
@@ -128,16 +128,16 @@ pub enum BlockRefusal {
     #[error("no such block")]
     NotFound,
     /// The service is not in this process.
-    #[error("the block service is not here")]
+    #[error("this block server does not serve the disk")]
     WrongService,
     /// The certificate is not valid for this request.
     #[error("the certificate does not match the block")]
     BadCertificate,
     /// The certificate has expired, or its expiry is too far in the future.
-    #[error("the certificate is not valid now")]
+    #[error("the block certificate has expired or is dated in the future; check the clocks")]
     Expired,
     /// The payload does not match the certificate.
-    #[error("the bytes are not the ones that were certified")]
+    #[error("the data does not match the size or checksum in its certificate")]
     BadPayload,
     /// The block was erased and cannot come back.
     #[error("the block was erased")]
@@ -158,7 +158,7 @@ pub enum BlockRefusal {
     #[error("the disk is overloaded")]
     Overloaded,
     /// Only servers may send this request.
-    #[error("only servers may ask for this")]
+    #[error("only servers and holders of the cluster secret may send this request")]
     Forbidden,
     /// The message does not decode.
     #[error("the message does not decode")]
@@ -216,7 +216,7 @@ pub enum BlockReply {
         /// The proof.
         proof: MacTag,
     },
-    /// The block is whole.
+    /// The block matches its checksums.
     Checked {
         /// Checksum over all of it.
         checksum: Checksum,
@@ -238,7 +238,7 @@ pub enum BlockReply {
         /// The blocks, in any order.
         blocks: Vec<DamagedBlock>,
     },
-    /// Numbers that grow from the start of the disk to its end.
+    /// The physical order of blocks: positions ascend from the start of the disk.
     Positions {
         /// One for each block of the request; 0 if the service cannot open the block.
         positions: Vec<u64>,

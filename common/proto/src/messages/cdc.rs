@@ -12,27 +12,27 @@ pub enum CdcRequest {
     /// Runs a transaction to its end and answers with its outcome; a retry carries the same id and
     /// waits for the same transaction.
     Run {
-        /// Names the change.
+        /// Identifies the transaction across retries.
         id: RequestId,
-        /// What to do.
+        /// The operation.
         operation: CdcOperation,
     },
-    /// What is going on. → `Status`
+    /// Lists the running transactions. → `Status`
     Status,
     /// Checks a part of the state. → `Audit`
     Audit {
         /// The last directory seen.
         after: Option<InodeId>,
-        /// Most directories wanted, at most `LIST_ENTRIES_MAX`.
+        /// Maximum number of directories to return, at most `LIST_ENTRIES_MAX`.
         limit: u32,
     },
-    /// Servers only: what is known of a directory's parent was wrong. Nothing happens, and
-    /// `Changed` is refused, unless `known` is known; `Loop` if the parent is below the directory.
-    /// A repeat is fine. → `Done`
+    /// Servers only: corrects the parent that the coordinator stores for a directory. Idempotent.
+    /// Refused with `Changed` if the stored parent is not `known`, and with `Loop` if the new
+    /// parent is below the directory. → `Done`
     RepairParent {
         /// The directory.
         dir: InodeId,
-        /// Its parent as known.
+        /// The parent that the caller expects to be stored.
         known: Option<InodeId>,
         /// Its parent.
         parent: Option<InodeId>,
@@ -51,7 +51,7 @@ pub struct EntryName {
 /// What a client has seen of a directory before it decided to remove it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemovalCondition {
-    /// The name still stands for this directory.
+    /// The name still refers to this directory.
     pub dir: InodeId,
     /// The directory still lacks this extended attribute.
     pub without: XattrName,
@@ -74,7 +74,7 @@ pub enum CdcOperation {
         /// Refused with `Changed` unless it holds.
         condition: Option<RemovalCondition>,
     },
-    /// Renames across directories, and in one directory where a directory is in the way. → `Done`
+    /// Renames across directories, and in one directory if the target is a directory. → `Done`
     Rename {
         /// The old name.
         source: EntryName,
@@ -86,29 +86,29 @@ pub enum CdcOperation {
     },
     /// Brings a removed directory back, with its policies and its own snapshots. → `Done`
     UndeleteDirectory {
-        /// Where, and the name it gets, which must be free.
+        /// The parent and the new name, which must be free.
         entry: EntryName,
         /// Its snapshot in the same directory.
         key: SnapshotKey,
-        /// The directory it must stand for.
+        /// The directory to which that version must refer.
         inode: InodeId,
     },
     /// Gives a file or symlink another name, in any directory. → `Done`
     Link {
         /// The file.
         file: InodeId,
-        /// A name that it has. Refused with `Changed` if the name stands for another file.
+        /// A name that it has. Refused with `Changed` if the name refers to another file.
         source: EntryName,
         /// The new name, which must be free.
         target: EntryName,
     },
     /// Makes an abandoned draft an old version in a directory of another shard. If the directory is
-    /// gone, the draft expires. Fine if the draft has ended already. → `Done`
+    /// gone, the draft expires. Succeeds without effect if the draft has ended. → `Done`
     SetAside {
         /// The draft.
         file: InodeId,
-        /// The name that it waits for. Refused with `Changed` if it has another one, or an owner
-        /// that is in time.
+        /// The name of the draft. Refused with `Changed` if the draft has another name, or an owner
+        /// whose deadline has not passed.
         place: EntryName,
     },
 }
@@ -120,7 +120,7 @@ pub enum CdcReply {
     Done,
     /// A directory was made.
     Made(InodeId),
-    /// What is going on.
+    /// The running transactions.
     Status(CdcStatus),
     /// A part of the state was checked.
     Audit(CdcAuditPage),

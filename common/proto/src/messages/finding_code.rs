@@ -39,7 +39,7 @@ finding_codes! {
     DetachedWithEntries("detached-with-entries") => "files remain below a removed directory",
     /// A name owns a file that does not exist or is not linked.
     NameWithoutFile("name-without-file") => "the content of this name is lost",
-    /// A name stands for a directory that does not exist.
+    /// A name refers to a directory that does not exist.
     NameWithoutInode("name-without-inode") => "the directory of this name is lost",
     /// A file miscounts the names that own it.
     FileOwners("file-owners") => "the file may be kept too long, or be erased too early",

@@ -12,83 +12,81 @@ use crate::{GroupId, NodeId};
 /// A request about replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaRequest {
-    /// How the replicas of this process are: of one group, or of all that it takes part in. →
-    /// `Replicas`
+    /// Returns the status of this process's replicas. → `Replicas`
     Replicas {
-        /// Which group, or all.
+        /// One group; `None` for all groups of the process.
         group: Option<GroupId>,
     },
-    /// The leader hands over to another voter. Whether that happens shows in `Replicas`. → `Done`
+    /// Asks the leader to transfer leadership. `Replicas` shows whether it has. → `Done`
     Transfer {
         /// Which group.
         group: GroupId,
         /// To whom.
         to: NodeId,
     },
-    /// The leader does one step of a change of the members. What is so already is done; a repeat is
-    /// fine. → `Done` or `Waits`
+    /// Asks the leader for one step of a membership change. Idempotent. → `Done` or `Waits`
     Change {
         /// Which group.
         group: GroupId,
-        /// What to do.
+        /// The step.
         change: MemberStep,
     },
-    /// Whether this process has a past. A registry process answers that also before its replica has
-    /// started. → `Standing`
+    /// Returns whether a replica has ever run in the process's data directory. A registry process
+    /// answers even before its replica has started. → `Standing`
     Standing,
-    /// The coordinator begins no transaction for so long; those under way go on. Zero ends that. →
-    /// `Done`
+    /// Quiesces the coordinator: it starts no transaction for `ms`, and completes the running ones.
+    /// Zero resumes it. → `Done`
     Hold {
         /// Milliseconds, at most [`HOLD_MS_MAX`].
         ms: u32,
     },
-    /// Keeps the present state of every group that this process leads, as of one moment each, until
-    /// it is let go or nobody has asked for it for a minute. → `Pinned`
+    /// Pins a consistent view of each group that this process leads. The pin lasts until `Unpin`,
+    /// or until it is unused for a minute. → `Pinned`
     Pin {
-        /// Names it; drawn by the one who asks.
+        /// A random id that the caller chooses.
         pin: u64,
     },
-    /// A piece of a state that is kept. → `Piece`
+    /// Reads the next piece of a pinned state. → `Piece`
     Piece {
         /// Which.
         pin: u64,
-        /// Of which group.
+        /// The group.
         group: GroupId,
         /// The last row of the piece before; `None` for the first piece.
         after: Option<StateKey>,
-        /// A piece that need not be sent if it is this one.
+        /// A piece that the caller has. If the next piece equals it, the reply omits its bytes.
         known: Option<PieceId>,
     },
-    /// Lets what is kept go. → `Done`
+    /// Releases a pin. → `Done`
     Unpin {
         /// Which.
         pin: u64,
     },
-    /// The leader puts a step of filling an empty group into the log. A repeat is fine. →
-    /// `Restoring`
+    /// Asks the leader to propose one step of restoring an empty group from a backup. Idempotent.
+    /// → `Restoring`
     Restore {
         /// Which group.
         group: GroupId,
-        /// Names the attempt; all groups are given the same.
+        /// The id of the restore, which is the same for all groups.
         restore: u64,
-        /// What to do.
+        /// The step.
         step: RestoreStep,
     },
-    /// The leader has every replica make a digest of its state as of one place in the log. → `Done`
+    /// Asks the leader to make all replicas hash their state at the same log index. → `Done`
     Digest {
         /// Which group.
         group: GroupId,
-        /// Names it; drawn by the one who asks.
+        /// A random id that the caller chooses.
         id: u64,
     },
-    /// The digest of the replica of this process. → `Digest`, `None` if there is none (yet)
+    /// Returns the digest of this process's replica, or `None` if it is not ready. → `Digest`
     DigestOf {
         /// Which group.
         group: GroupId,
         /// Which.
         id: u64,
     },
-    /// How much space this process has for metadata. → `Space`
+    /// Returns the free space on the metadata disk. → `Space`
     Space,
     /// A step of a recovery from the loss of a quorum.
     Recovery(RecoveryStep),
@@ -97,12 +95,12 @@ pub enum MetaRequest {
 /// Longest time for which the coordinator may be held, in milliseconds.
 pub const HOLD_MS_MAX: u32 = 30_000;
 
-/// A step of filling an empty group.
+/// A step of restoring an empty group from a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreStep {
-    /// Only says how far it is.
+    /// Returns the progress, and changes nothing.
     Look,
-    /// From now on the group serves nobody. Begins again if this was begun before.
+    /// Starts or restarts the restore. The group serves no requests until `End`.
     Begin,
     /// The next part of its state.
     Part {
@@ -111,42 +109,42 @@ pub enum RestoreStep {
         /// Rows, see [`crate::image`].
         chunk: Bytes,
     },
-    /// All parts are there: the group serves.
+    /// Completes the restore. The group serves requests again.
     End {
         /// How many.
         parts: u32,
     },
 }
 
-/// How far the filling of a group is.
+/// The progress of a group's restore.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RestoreState {
-    /// It has not begun, and nothing is in the group.
+    /// No restore has started, and the group is empty.
     Empty,
-    /// It has not begun, and something is in the group.
+    /// No restore has started, and the group contains data.
     InUse,
-    /// It has begun.
+    /// A restore is in progress.
     Under {
         /// Its name.
         restore: u64,
         /// The part that comes next.
         next: u32,
     },
-    /// It is over.
+    /// The restore is complete.
     Done {
         /// Its name.
         restore: u64,
     },
-    /// What was given is not what this version of the program can take; nothing has changed.
+    /// This version cannot read the part. The state is unchanged.
     Unreadable,
 }
 
-/// A group of which the state is kept.
+/// A group whose state is pinned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PinnedGroup {
     /// Which.
     pub group: GroupId,
-    /// Term of the last entry that is applied in it.
+    /// Term of the last applied entry.
     pub term: u64,
     /// Index of that entry.
     pub index: u64,
@@ -163,16 +161,16 @@ pub struct StatePiece {
     pub next: Option<StateKey>,
 }
 
-/// What the replica of one process holds.
+/// The hashes of one replica's tables.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateDigest {
-    /// The entry as of which.
+    /// The log index at which the state was hashed.
     pub index: u64,
     /// Tables with rows, in order.
     pub tables: Vec<TableDigest>,
 }
 
-/// Whether a process has a past.
+/// Whether a replica has ever run in a process's data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Standing {
     /// No replica has ever started in its directory.
@@ -180,10 +178,9 @@ pub enum Standing {
         /// The random number of the directory.
         incarnation: u64,
     },
-    /// It may have promised something.
+    /// A replica has run, so it may have voted or acknowledged entries.
     Settled {
-        /// Those with whom it founded its group, if it did: the random numbers of their
-        /// directories, which were new.
+        /// The incarnations of the group's founders. Empty if the process joined later.
         founders: Vec<u64>,
     },
 }
@@ -191,22 +188,22 @@ pub enum Standing {
 /// One step of a change of the members of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MemberStep {
-    /// Begins to send the log to a process, which does not vote yet.
+    /// Adds a learner: a process that receives the log and does not vote.
     AddLearner(NodeId),
-    /// Gives a learner that is up to date a vote, and takes that of another process, which leaves.
+    /// Promotes a learner that has caught up, and optionally removes another voter.
     Promote {
-        /// Who votes from now on.
+        /// The new voter.
         add: NodeId,
-        /// Who leaves, if anybody.
+        /// The voter that it replaces, if any.
         remove: Option<NodeId>,
     },
-    /// Takes a process out.
+    /// Removes a member.
     Remove(NodeId),
     /// Finishes a change that was interrupted.
     Settle,
 }
 
-/// How one replica is, as its process knows.
+/// The status of one replica.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaInfo {
     /// Which group.
@@ -219,19 +216,19 @@ pub struct ReplicaInfo {
     pub last_log: u64,
     /// Index of the last applied entry.
     pub applied: u64,
-    /// Index of the log entry that says who the members are.
+    /// Log index of the current membership.
     pub version: u64,
-    /// Who votes; in the middle of a change, those of both sides. Ascending.
+    /// The voters, ascending. During joint consensus, those of both configurations.
     pub voters: Vec<NodeId>,
-    /// Whether it is in the middle of a change of voters.
+    /// Whether the group is in joint consensus.
     pub changing: bool,
-    /// Who only receives the log. Ascending.
+    /// The learners, ascending.
     pub learners: Vec<NodeId>,
-    /// How far the members are, if this replica leads.
+    /// The replication progress of each member, if this replica leads.
     pub progress: Vec<ReplicaProgress>,
 }
 
-/// How far a member is, as the leader sees it.
+/// The replication progress of a member, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaProgress {
     /// Who.
@@ -245,25 +242,25 @@ pub struct ReplicaProgress {
 /// Answers about replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetaReply {
-    /// It is so.
+    /// The request has succeeded.
     Done,
     /// In order of their groups.
     Replicas(Vec<ReplicaInfo>),
-    /// Not now; ask again later.
+    /// The step is not possible yet. Retry later.
     Waits(Wait),
-    /// Whether it has a past.
+    /// Whether a replica has ever run in the data directory.
     Standing(Standing),
-    /// What is kept, in order of the groups.
+    /// The pinned groups, in order.
     Pinned(Vec<PinnedGroup>),
     /// A piece of a state.
     Piece(StatePiece),
-    /// How far the filling of a group is.
+    /// The progress of a group's restore.
     Restoring(RestoreState),
-    /// A digest, if it is there.
+    /// The digest; `None` if it is not ready.
     Digest(Option<StateDigest>),
-    /// How the disk is.
+    /// The free space on the metadata disk.
     Space(SpaceReport),
-    /// What a process has for a recovery.
+    /// The replicas that a process can contribute to a recovery.
     Survey(ProcessSurvey),
 }
 
@@ -271,29 +268,29 @@ pub enum MetaReply {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
 pub enum Wait {
     /// Another change of this group is under way.
-    #[error("another change is under way")]
+    #[error("another membership change is in progress")]
     Busy,
     /// A learner is not up to date yet.
     #[error("{0} is catching up")]
     Behind(NodeId),
     /// Not a member yet.
-    #[error("{0} is no member yet")]
+    #[error("{0} is not a member yet")]
     NotMember(NodeId),
-    /// Too few of those who would vote answer.
-    #[error("too few of its members answer")]
+    /// The new set of voters would have no reachable quorum.
+    #[error("too few members of the group are reachable for a quorum")]
     NoMajority,
     /// There would be too many members.
-    #[error("it has too many members already")]
+    #[error("the group already has the maximum number of members")]
     TooMany,
 }
 
-/// Who votes in a group, as of a version.
+/// One version of a group's membership.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GroupMembers {
     /// Which group.
     pub group: GroupId,
-    /// Index of the log entry that says so; a larger one is newer.
+    /// Log index of this membership. A larger one is newer.
     pub version: u64,
-    /// Who votes. Ascending.
+    /// The voters, ascending.
     pub voters: Vec<NodeId>,
 }

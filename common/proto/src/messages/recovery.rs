@@ -1,4 +1,5 @@
-//! Messages of a recovery, which founds groups anew that have lost their quorum for good (ADR 71).
+//! Messages of a recovery, which re-creates groups that have permanently lost their quorum (ADR
+//! 71).
 
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,7 @@ use crate::{ClusterMap, GroupId, NodeId, Time};
 /// A request to one process with replicas. It needs no leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecoveryStep {
-    /// A process that gets no answer from the registry tells a process of the registry where it is.
+    /// Reports the sender's address to a registry process while the registry has no quorum.
     /// → `Done`
     Present {
         /// The sender.
@@ -17,15 +18,15 @@ pub enum RecoveryStep {
         /// Its address.
         address: String,
     },
-    /// What the process has. → `Survey`
+    /// Returns the replicas and reachable peers of the process. → `Survey`
     Survey,
-    /// The process stores the plan. It carries it out when it hears of its founding. → `Done`
+    /// Stores the plan. The process executes it when it learns of the new founding. → `Done`
     Prepare(RecoveryPlan),
     /// The recovery with this founding is complete, so the process forgets its plan. → `Done`
     Finish(Founding),
 }
 
-/// What one process has.
+/// The replicas and reachable peers of one process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessSurvey {
     /// The process.
@@ -62,13 +63,13 @@ pub struct RecoveryPlan {
     pub founding: Founding,
     /// When the plan was made. The new groups skip all ids that were possible until then.
     pub time: Time,
-    /// The groups that are founded anew, in order.
+    /// The groups that are re-created from a survivor, in order.
     pub groups: Vec<NewGroup>,
     /// The processes that are lost, in order.
     pub lost: Vec<LostProcess>,
 }
 
-/// A group that is founded anew.
+/// A group that is re-created from a survivor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewGroup {
     /// The group.

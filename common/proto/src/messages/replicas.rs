@@ -7,8 +7,8 @@ use crate::{GroupId, NodeId};
 /// Most troubles in one report.
 pub const TROUBLES_MAX: usize = 4096;
 
-/// How far the log store of a process has got. A store that does not contain an earlier position of
-/// its own was reset to a copy.
+/// The write position of a process's log store. A store that does not contain an earlier position
+/// of its own was reset to a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorePosition {
     /// The random number of the run of batches that contains the batch.
@@ -28,7 +28,7 @@ pub enum TroubleKind {
     Differs,
     /// It is far behind its leader, or does not answer it.
     Lags,
-    /// It has given no digest in several comparisons.
+    /// It has failed to deliver a digest in several comparisons.
     Unverified,
 }
 

@@ -26,7 +26,7 @@ fn keep_self_signed(config: &Config) -> io::Result<HttpsAcceptor> {
     match HttpsAcceptor::load(&certificate, &key) {
         Ok(kept) => return Ok(kept),
         Err(error) if certificate.exists() => {
-            tracing::warn!(%error, "the dashboard gets a new certificate");
+            tracing::warn!(%error, "cannot load the self-signed certificate of the dashboard; creating a new one");
         }
         Err(_) => {}
     }

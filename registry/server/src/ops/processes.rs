@@ -28,7 +28,7 @@ impl Operation for ReportProgram {
         let (node, version) = (self.node, self.program.version.clone());
         let admission = cx.propose(self).await?;
         if let Admission::WrongLevel { level, .. } = &admission {
-            tracing::warn!(%node, version, %level, "a process is refused: its program does not support the level of the cluster");
+            tracing::warn!(%node, version, %level, "refused a process whose version does not support the feature level of the cluster");
         }
         Ok(admission)
     }
@@ -110,7 +110,7 @@ impl Operation for LocationClaim {
         let (node, address) = (self.node, self.address.clone());
         let verdicts: ClaimVerdicts = cx.propose(self).await?;
         if let LocationVerdict::Copy(holder) = &verdicts.process {
-            tracing::warn!(%node, address, original = holder.address, "a copy of a process is refused");
+            tracing::warn!(%node, address, original = holder.address, "refused a clone of a running process");
         }
         Ok(verdicts)
     }
@@ -172,8 +172,8 @@ async fn require_bound(cx: &RequestContext<'_>, node: NodeId) -> CallResult<()> 
     }
     tracing::warn!(
         %node,
-        "a process was bound by a registry that is not this one, and is refused: this one may have been founded because \
-         the disks of another were missing. If those are lost, start the registry with --found-anew"
+        "refused a process that belongs to another registry: this registry may have been created while \
+         the disks of the original were unmounted. If they are lost, start the registry with --found-anew"
     );
     Err(CallError::Refused(Refusal::NotFound))
 }

@@ -118,11 +118,11 @@ impl AppliedState {
                 code: "REGISTRY_OUT_OF_TOUCH".into(),
                 severity: Severity::Degraded,
                 what: format!(
-                    "{} has heard nothing new for {} s",
+                    "{} has received no update from the leader for {} s",
                     self.node,
                     self.age.as_secs()
                 ),
-                affects: "what this page shows is old".into(),
+                affects: "the status that this replica shows is outdated".into(),
                 remedy: format!("tail DIR/log/{}.log", self.node),
             });
         }

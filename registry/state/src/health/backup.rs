@@ -17,7 +17,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         code: "BACKUP_OLD".into(),
         severity: Severity::Degraded,
         what,
-        affects: "everything works; if all replicas were lost, the files of that time would be"
+        affects: "everything works; losing all metadata replicas would lose every \
+                  file that no backup contains"
             .into(),
         remedy: "eggscli meta backup ~/eggsfs-backup --cluster-secret-file FILE".into(),
     });

@@ -65,7 +65,8 @@ fn missing_class(class: StorageClass, root: &BTreeSet<SchemeInUse>) -> HealthFin
         severity: Severity::Degraded,
         what: format!("no {class} disk has registered"),
         affects: format!(
-            "files that a policy puts on {class} go elsewhere or are refused; add such a disk, or use the others only"
+            "files that a policy puts on {class} use another storage class or \
+             are refused; add such a disk, or change the policy"
         ),
         remedy: if root.iter().any(|used| used.class == class) {
             format!("eggscli policy set / class {flash_max}")
@@ -105,17 +106,20 @@ fn check_domains(
             (
                 Severity::Degraded,
                 demand.widest,
-                "have less redundancy at first",
+                "have reduced redundancy until they are repaired",
             )
         };
         let (full, least) = (scheme.blocks(), scheme.blocks_min());
         findings.push(HealthFinding {
-code: "FAILURE_DOMAINS_BELOW_SCHEME".into(),
-severity,
-what: format!("{healthy} failure domains take {class} blocks; {scheme} wants {full}, and {least} at least"),
-affects: format!("new files stored {scheme} on {class} {affects}"),
-remedy: remedy(),
-});
+            code: "FAILURE_DOMAINS_BELOW_SCHEME".into(),
+            severity,
+            what: format!(
+                "{healthy} failure domains accept {class} blocks; {scheme} needs \
+                 {full} for full redundancy, and at least {least}"
+            ),
+            affects: format!("new files with the scheme {scheme} on {class} {affects}"),
+            remedy: remedy(),
+        });
     }
 }
 
@@ -132,19 +136,23 @@ fn check_space(
     let level = FillLevel::of(totals.writable_capacity_bytes, totals.available_bytes);
     if healthy >= least && totals.domains_with_space < least {
         findings.push(HealthFinding {
-code: "CLUSTER_FULL".into(),
-severity: Severity::Down,
-what: format!("the {class} disks are full"),
-affects: "writes fail with ENOSPC; deleted files give their space back when their snapshots expire".into(),
-remedy,
-});
+            code: "CLUSTER_FULL".into(),
+            severity: Severity::Down,
+            what: format!("the {class} disks are full"),
+            affects: "writes fail with ENOSPC; deleted files free their space when their \
+                      retention ends"
+                .into(),
+            remedy,
+        });
     } else if healthy > 0 && level == FillLevel::NearlyFull {
         findings.push(HealthFinding {
-code: "CLUSTER_NEARLY_FULL".into(),
-severity: Severity::Degraded,
-what: format!("less than 5 % of the {class} disks can still be written"),
-affects: "writes will fail with ENOSPC when it is used up; add disks, or delete files and wait until their snapshots expire".into(),
-remedy,
-});
+            code: "CLUSTER_NEARLY_FULL".into(),
+            severity: Severity::Degraded,
+            what: format!("the {class} disks have less than 5 % free space"),
+            affects: "writes will fail with ENOSPC once the disks are full; add disks, or \
+                      delete files and wait until their retention ends"
+                .into(),
+            remedy,
+        });
     }
 }

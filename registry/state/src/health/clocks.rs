@@ -23,9 +23,9 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         code: "CLOCK_SKEW".into(),
         severity: Severity::Degraded,
         what: format!("{processes} a wrong clock: {}", list(&named)),
-        affects:
-            "such a process uses the date of the cluster; mounts on its host give files wrong dates"
-                .into(),
+        affects: "such a process uses the date of the cluster; mounts on its host \
+                  give files wrong dates"
+            .into(),
         remedy: "eggscli clock status".into(),
     });
 }
@@ -38,7 +38,8 @@ fn future_dates(view: &ClusterView) -> Option<HealthFinding> {
         code: "DATES_IN_FUTURE".into(),
         severity: Severity::Degraded,
         what: format!("the date of the cluster has stepped back; files may be dated {step}"),
-        affects: "no data are lost; if the clocks are wrong now, correct them instead of the dates"
+        affects: "no data are lost; if the clocks are wrong now, correct them instead \
+                  of the dates"
             .into(),
         remedy: "eggscli clock repair --cluster-secret-file FILE".into(),
     })

@@ -14,10 +14,10 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         HealthFinding {
             code: "DISK_MOVED".into(),
             severity: Severity::Degraded,
-            what: format!("moved to another failure domain: {disks}"),
-            affects:
-                "files may survive fewer losses until the collector has spread their blocks again"
-                    .into(),
+            what: format!("disks have moved to another failure domain: {disks}"),
+            affects: "files may survive fewer losses until the collector has spread their \
+                      blocks again"
+                .into(),
             remedy: "eggscli gc damaged".into(),
         }
     }));
@@ -25,7 +25,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         reviewed(view, |review| review.is_behind).map(|disks| HealthFinding {
             code: "DISK_ROLLED_BACK".into(),
             severity: Severity::Degraded,
-            what: format!("lost blocks, or returned in an older state or as a copy: {disks}"),
+            what: format!("disks have lost blocks, or were rolled back or cloned: {disks}"),
             affects: "files may lack blocks until the collector has rebuilt them".into(),
             remedy: "eggscli gc status".into(),
         }),
@@ -54,10 +54,11 @@ fn copies(view: &ClusterView) -> Option<HealthFinding> {
         code: "COPY_REFUSED".into(),
         severity: Severity::Degraded,
         what: format!(
-            "refused as a copy: {}",
+            "the registry refuses these clones: {}",
             list(&described.collect::<Vec<_>>())
         ),
-        affects: "a copy takes over if it starts while its original is down; stop it and erase it"
+        affects: "a clone takes over if it starts while its original is down; stop \
+                  the clone and erase it"
             .into(),
         remedy: remedy.into(),
     })
@@ -80,7 +81,8 @@ fn missing(view: &ClusterView) -> Option<HealthFinding> {
             count(names.len(), "disk is", "disks are"),
             list(&names)
         ),
-        affects: "files with blocks there are read by way of parity and have less redundancy"
+        affects: "files with blocks on these disks need degraded reads and have \
+                  reduced redundancy"
             .into(),
         remedy: format!("grep -i error DIR/log/{node}.log"),
     })

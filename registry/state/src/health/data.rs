@@ -53,9 +53,9 @@ fn unreadable(data: &DataView) -> Option<HealthFinding> {
             "{} lost more blocks than parity can replace",
             files_have(data, number)
         ),
-        affects:
-            "reads of damaged files fail; unless their disks return, replace or delete the files"
-                .into(),
+        affects: "reads of damaged files fail; unless their disks return, replace or \
+                  delete the files"
+            .into(),
         remedy: LIST_FILES.into(),
     })
 }
@@ -65,7 +65,8 @@ fn endangered(data: &DataView) -> Option<HealthFinding> {
         (0, 0) if data.has_degraded_write => "a file was just written with missing blocks".into(),
         (0, 0) => return None,
         (0, shards) => format!(
-            "a disk with blocks is lost, and no collector has counted its files in {shards} of {SHARD_COUNT} shards"
+            "a disk with blocks is lost, and no collector has counted its files \
+             in {shards} of {SHARD_COUNT} shards"
         ),
         (number, _) => format!(
             "{} less redundancy than the erasure scheme promises",
@@ -76,7 +77,8 @@ fn endangered(data: &DataView) -> Option<HealthFinding> {
         code: "FILES_ENDANGERED".into(),
         severity: Severity::Degraded,
         what,
-        affects: "these files survive fewer further losses until the collector has repaired them"
+        affects: "these files survive fewer further losses until the collector has \
+                  repaired them"
             .into(),
         remedy: resume_or(data, WorkKind::Repair, LIST_FILES),
     })
@@ -85,12 +87,17 @@ fn endangered(data: &DataView) -> Option<HealthFinding> {
 fn scrub_behind(data: &DataView) -> Option<HealthFinding> {
     let hours = data.scrub_overdue_ms? / 3_600_000;
     Some(HealthFinding {
-code: "SCRUB_BEHIND".into(),
-severity: Severity::Degraded,
-what: format!("the scrub has not verified some files for {hours} hours, which is more than two of its periods"),
-affects: "damage may stay unnoticed until parity cannot repair it; raise the limit of the scrub, or add collectors".into(),
-remedy: resume_or(data, WorkKind::Scrub, "eggscli gc status"),
-})
+        code: "SCRUB_BEHIND".into(),
+        severity: Severity::Degraded,
+        what: format!(
+            "the scrub has not verified some files for {hours} hours, which is \
+             more than two of its periods"
+        ),
+        affects: "damage may stay unnoticed until parity cannot repair it; raise the \
+                  limit of the scrub, or add collectors"
+            .into(),
+        remedy: resume_or(data, WorkKind::Scrub, "eggscli gc status"),
+    })
 }
 
 /// Heartbeats do not prove that a server can be reached: its address may be wrong, or blocked.
@@ -102,12 +109,13 @@ fn unreachable(view: &ClusterView) -> Option<HealthFinding> {
         code: "SERVER_UNREACHABLE".into(),
         severity: Severity::Degraded,
         what: format!(
-            "{} heartbeats, but no answers to the collector: {}",
+            "{} heartbeats, but the collector gets no response: {}",
             count(nodes.len(), "process sends", "processes send"),
             list(&nodes)
         ),
         affects: format!(
-            "clients may not reach its blocks; check that {} is its address, and the firewall",
+            "clients may not reach its blocks; check that {} is its address, and \
+             the firewall",
             first.address
         ),
         remedy: format!("tail DIR/log/{}.log", first.node),
@@ -122,7 +130,8 @@ fn refused(cause: RefusedWrite) -> HealthFinding {
         } => (
             Severity::Down,
             format!(
-                "a file stored {scheme} needs {} failure domains with a disk that has {} MiB free, and there are fewer",
+                "a file with the scheme {scheme} needs {} failure domains with a \
+                 disk that has {} MiB free, and there are fewer",
                 scheme.blocks_min(),
                 block_bytes
                     .saturating_add(PLACEMENT_SLACK_BYTES)
@@ -133,8 +142,11 @@ fn refused(cause: RefusedWrite) -> HealthFinding {
         // The cause may lie with one client, so this is no proof that the cluster is down.
         RefusedWrite::DisksFailed => (
             Severity::Degraded,
-            "disks that have space refused the blocks of a writer, or did not answer it".into(),
-            "such writes get less redundancy, wait, or fail with ENOSPC; the writer's log says why",
+            "disks that have space refused the blocks of a writer, or did not \
+             answer it"
+                .into(),
+            "such writes get less redundancy, wait, or fail with ENOSPC; the \
+             writer's log says why",
         ),
     };
     let remedy = "eggscli disk list".into();

@@ -76,11 +76,9 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
 /// The finding of a process of the registry that hears too few of the others. The registry cannot
 /// put that into its own state.
 pub fn registry_without_quorum(silent: &[NodeId]) -> HealthFinding {
-    let what = format!(
-        "the quorum of the registry is lost; silent: {}",
-        list(silent)
-    );
-    let affects = "no client can start; shards that had replicas on the same hosts do not answer";
+    let what = format!("the quorum of the registry is lost; down: {}", list(silent));
+    let affects = "no client can start; shards that had replicas on the same hosts do \
+                   not answer";
     let remedy = start_command(silent, &[GroupId::REGISTRY]) + IF_LOST;
     HealthFinding {
         code: "GROUP_WITHOUT_QUORUM".into(),
@@ -113,7 +111,7 @@ fn describe(
         GroupCondition::NoQuorum => (
             Severity::Down,
             "GROUP_WITHOUT_QUORUM",
-            format!("{number} lost the majority of the replicas: {names}; silent: {silent}"),
+            format!("{number} lost quorum: {names}; down: {silent}"),
             blocked_operations(groups),
         ),
         GroupCondition::NoLeader => (
@@ -128,7 +126,10 @@ fn describe(
         GroupCondition::AtRisk => (
             Severity::Degraded,
             "GROUP_QUORUM_AT_RISK",
-            format!("{number} cannot bear to lose another replica: {names}; silent: {silent}"),
+            format!(
+                "{number} would lose quorum with one more failure: {names}; down: \
+                 {silent}"
+            ),
             "everything works, until one more of these processes fails".into(),
         ),
     };

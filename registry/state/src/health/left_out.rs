@@ -19,7 +19,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         affects: "everything works, but the metadata has fewer copies, perhaps only one".into(),
         remedy: format!(
             "eggscli meta status --cluster-secret-file FILE  # start a new {role}N with --join, \
-                 then: eggscli meta replace {old} {role}N --cluster-secret-file FILE"
+             then: eggscli meta replace {old} {role}N --cluster-secret-file FILE"
         ),
     });
 }

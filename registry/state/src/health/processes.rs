@@ -24,11 +24,13 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             code: "NODE_DOWN".into(),
             severity: Severity::Degraded,
             what: format!(
-                "{} not heard from: {}",
+                "{} not sending heartbeats: {}",
                 count(replicas.len(), "process is", "processes are"),
                 list(&replicas)
             ),
-            affects: "its replicas do not take part; everything works while the others do".into(),
+            affects: "the replicas on such a process are offline; each group works while \
+                      it has a quorum"
+                .into(),
             remedy: format!("eggsrun --dir DIR start {}", first.place()),
         });
     }
@@ -40,7 +42,7 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         let (first, what) = match collectors.first() {
             Some(first) => (
                 *first,
-                format!("no collector is heard from: {}", list(&collectors)),
+                format!("no collector is sending heartbeats: {}", list(&collectors)),
             ),
             None => (
                 NodeId::new(ProcessRole::Gc, 0),
@@ -51,9 +53,9 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             code: "GC_DOWN".into(),
             severity: Severity::Degraded,
             what,
-            affects:
-                "deleted space does not come back, and damage is neither reported nor repaired"
-                    .into(),
+            affects: "the space of deleted files is not reclaimed, and damage is neither \
+                      reported nor repaired"
+                .into(),
             remedy: format!("eggsrun --dir DIR start {first}"),
         });
     }

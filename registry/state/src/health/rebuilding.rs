@@ -22,7 +22,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
             "the metadata of {number} was lost and is copied from its peers: {}",
             list(&pairs)
         ),
-        affects: "everything works; until it is over the groups concerned bear one failure less"
+        affects: "everything works; until the rebuild ends, the affected groups \
+                  tolerate one failure less"
             .into(),
         remedy: "eggscli meta status --cluster-secret-file FILE".into(),
     });

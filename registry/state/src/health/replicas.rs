@@ -70,7 +70,8 @@ fn describe(kind: TroubleKind, groups: &[GroupId], nodes: &[NodeId]) -> Option<H
             code: "GROUP_FORKED".into(),
             severity: Severity::Down,
             what: format!(
-                "{number} lost acknowledged changes that are kept on {processes}: {names}"
+                "{number} lost acknowledged changes that are kept on {processes}: \
+                 {names}"
             ),
             affects:
                 "a host was reset to a snapshot, and clients do not see these changes; choose a \
@@ -89,22 +90,26 @@ fn describe(kind: TroubleKind, groups: &[GroupId], nodes: &[NodeId]) -> Option<H
             code: "REPLICA_DIFFERS".into(),
             severity: Severity::Degraded,
             what: format!("the replicas of {number} differ, on {processes}: {names}"),
-            affects: "a replica with wrong rows may give wrong answers".into(),
+            affects: "a diverged replica may return wrong metadata".into(),
             remedy: "eggscli meta verify --cluster-secret-file FILE".into(),
         },
         TroubleKind::Lags => HealthFinding {
             code: "REPLICA_LAGGING".into(),
             severity: Severity::Degraded,
             what: format!("replicas of {number} are behind their leaders, on {processes}: {names}"),
-            affects: "everything works; until they catch up, these groups bear one failure less"
+            affects: "everything works; until they catch up, these groups tolerate one \
+                      failure less"
                 .into(),
             remedy: status,
         },
         TroubleKind::Unverified => HealthFinding {
             code: "REPLICA_UNVERIFIED".into(),
             severity: Severity::Degraded,
-            what: format!("replicas of {number} give no digest in time, on {processes}: {names}"),
-            affects: "wrong rows in these replicas would go unnoticed".into(),
+            what: format!(
+                "replicas of {number} time out in the consistency check, on \
+                 {processes}: {names}"
+            ),
+            affects: "a divergence of these replicas would not be detected".into(),
             remedy: log,
         },
     })

@@ -74,8 +74,9 @@ fn stale(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.push(HealthFinding {
         code: "BLOCK_SERVICE_STALE".into(),
         severity: Severity::Degraded,
-        what: format!("nothing is heard of {}", disks(&services)),
-        affects: "files with blocks there are read by way of parity and have less redundancy"
+        what: format!("no heartbeats arrive for {}", disks(&services)),
+        affects: "files with blocks on these disks need degraded reads and have \
+                  reduced redundancy"
             .into(),
         remedy: format!("eggsrun --dir DIR start {node}"),
     });
@@ -101,7 +102,7 @@ fn unreadable(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         code: "DATA_UNREADABLE".into(),
         severity: Severity::Down,
         what: format!(
-            "files survive the loss of {}; silent are {}",
+            "files survive the loss of {}, but no heartbeats arrive for {}",
             count(spared, "failure domain", "failure domains"),
             disks(&lost)
         ),
@@ -121,8 +122,10 @@ fn fenced(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.push(HealthFinding {
         code: "BLOCK_SERVICE_FENCED".into(),
         severity: Severity::Degraded,
-        what: format!("I/O errors: {} take no new blocks", disks(&services)),
-        affects: "what is there is still read, and made again elsewhere where it cannot be".into(),
+        what: format!("I/O errors have stopped new writes to {}", disks(&services)),
+        affects: "clients still read these disks; the collector rebuilds unreadable \
+                  blocks on other disks"
+            .into(),
         remedy: format!("grep -i error DIR/log/{node}.log"),
     });
 }
@@ -138,12 +141,13 @@ fn unhonoured(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         code: "FENCE_GUARD".into(),
         severity: Severity::Down,
         what: format!(
-            "too many failure domains report I/O errors at once; {} stay in use",
+            "too many failure domains report I/O errors to fence them all, so \
+             writes continue to {}",
             disks(&services)
         ),
-        affects:
-            "writes to these disks fail and are retried elsewhere; one cause for all is likely"
-                .into(),
+        affects: "writes to these disks fail and are retried elsewhere; look for a \
+                  common cause"
+            .into(),
         remedy: format!("grep -i error DIR/log/{node}.log"),
     });
 }
@@ -157,12 +161,12 @@ fn slow(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         code: "BLOCK_SERVICE_SLOW".into(),
         severity: Severity::Degraded,
         what: format!(
-            "many times slower than their peers: {} take no new blocks",
+            "high latency has stopped new writes to {}",
             disks(&services)
         ),
-        affects:
-            "what is there is still read; they are taken back when they have been well for a while"
-                .into(),
+        affects: "clients still read these disks; writes resume once their latency \
+                  stays normal"
+            .into(),
         remedy: "eggscli disk list".into(),
     });
 }
@@ -175,15 +179,18 @@ fn slow_in_use(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         return;
     }
     findings.push(HealthFinding {
-code: "SLOW_GUARD".into(),
-severity: Severity::Degraded,
-what: format!(
-                "many times slower than their peers, but too few failure domains are left without them: {} stay in use",
-                disks(&services)
-            ),
-affects: "writes that meet these disks are slow; they are set aside when other disks are back".into(),
-remedy: "eggscli disk list".into(),
-});
+        code: "SLOW_GUARD".into(),
+        severity: Severity::Degraded,
+        what: format!(
+            "too few failure domains are left to avoid slow disks, so writes \
+             continue to {}",
+            disks(&services)
+        ),
+        affects: "writes to these disks are slow; the registry excludes them when \
+                  other disks return"
+            .into(),
+        remedy: "eggscli disk list".into(),
+    });
 }
 
 fn nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
@@ -198,8 +205,8 @@ fn nearly_full(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
     findings.push(HealthFinding {
         code: "DISK_NEARLY_FULL".into(),
         severity: Severity::Degraded,
-        what: format!("less than 5 % is left on {}", disks(&services)),
-        affects: "new blocks go elsewhere; reading and deleting work".into(),
+        what: format!("less than 5 % of the space is free on {}", disks(&services)),
+        affects: "shards place new blocks on other disks; reading and deleting work".into(),
         remedy: "eggscli disk list".into(),
     });
 }

@@ -26,7 +26,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         (
             Severity::Down,
             format!(
-                "creating, writing and renaming fail with ENOSPC in {}; reading, deleting and collecting work",
+                "creating, writing and renaming fail with ENOSPC in {}; reading, \
+                 deleting and collecting work",
                 count(refusing, "group", "groups")
             ),
         )
@@ -39,7 +40,8 @@ pub(super) fn check(view: &ClusterView, findings: &mut Vec<HealthFinding>) {
         code: "METADATA_DISK_FULL".into(),
         severity,
         what: format!(
-            "{} little space for metadata: {} ({} MiB are left on the disk of {first}{used_up})",
+            "{} little space for metadata: {} ({} MiB are left on the disk of \
+             {first}{used_up})",
             count(short.len(), "process has", "processes have"),
             list(&short),
             least.available_bytes >> 20,

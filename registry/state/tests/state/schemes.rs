@@ -84,14 +84,14 @@ fn the_scheme_that_cannot_be_written_is_named_before_the_widest() {
     assert_eq!(severity, Severity::Degraded);
     assert_eq!(
         what,
-        "4 failure domains take HDD blocks; 2+9 wants 11, and 3 at least"
+        "4 failure domains accept HDD blocks; 2+9 needs 11 for full redundancy, and at least 3"
     );
     registry.command(&note(&[used(hdd, 4, 2)])).unwrap();
     let (severity, what) = reported(&registry).unwrap();
     assert_eq!(severity, Severity::Down);
     assert_eq!(
         what,
-        "4 failure domains take HDD blocks; 4+2 wants 6, and 5 at least"
+        "4 failure domains accept HDD blocks; 4+2 needs 6 for full redundancy, and at least 5"
     );
 }
 

@@ -55,13 +55,13 @@ pub struct ServiceRegistration {
     pub service: BlockServiceId,
     /// Its key, from its label.
     pub key: ServiceKey,
-    /// What it fails with.
+    /// Its failure domain.
     pub domain: FailureDomainId,
     /// Its class.
     pub class: StorageClass,
 }
 
-/// How a disk is.
+/// The space and errors of a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceReport {
     /// The disk.
@@ -80,20 +80,20 @@ pub struct ServiceReport {
     pub fenced: bool,
 }
 
-/// How long operations of one kind took on a disk during the last minute or so.
+/// The latency of one kind of operation on a disk, over about the last minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Latency {
-    /// How many there were.
+    /// The number of operations.
     pub count: u32,
-    /// Half took no longer than this, in microseconds.
+    /// The median, in microseconds.
     pub p50_us: u32,
-    /// 95 in 100 took no longer than this, in microseconds.
+    /// The 95th percentile, in microseconds.
     pub p95_us: u32,
-    /// 99 in 100 took no longer than this, in microseconds.
+    /// The 99th percentile, in microseconds.
     pub p99_us: u32,
 }
 
-/// How long a disk took lately, without the time in queues and on the network.
+/// The recent service times of a disk, without queueing and network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskPace {
     /// The disk.
@@ -107,20 +107,20 @@ pub struct DiskPace {
 /// Why a disk is in its state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StateReason {
-    /// A person wants it so.
+    /// The operator has set the state.
     ByHand,
-    /// Nothing is heard of it.
+    /// No heartbeat reports the disk.
     Silent,
     /// It reports I/O errors.
     Errors,
-    /// It takes many times as long as its peers.
+    /// Its latency is many times that of comparable disks.
     Slow,
 }
 
-/// What the map does not say about a disk.
+/// The latencies and errors of a disk, which the cluster map omits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskCondition {
-    /// The disk, and how long it took lately.
+    /// The disk and its latencies.
     pub pace: DiskPace,
     /// I/O errors since its process started.
     pub io_errors: u64,

@@ -107,34 +107,34 @@ pub struct RetireNode {
     pub node: NodeId,
 }
 
-/// Whether a process whose directory is lost may take its own place under a new name.
+/// The reply to [`NameSuccessor`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Succession {
-    /// It may.
+    /// The registry has accepted the process.
     Named {
         /// Its new name.
         node: NodeId,
-        /// Those whose place it takes in their groups, and who then retire. Ascending.
+        /// The predecessors that it replaces in their groups, and that then retire. Ascending.
         places: Vec<NodeId>,
     },
-    /// Not yet; nothing has changed.
+    /// The process has to retry later. The state is unchanged.
     Waits(SuccessionWait),
 }
 
 /// Why a process has to wait for its new name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum SuccessionWait {
-    /// Somebody acts as it.
-    #[error("{0} was heard of a moment ago")]
+    /// A process still sends heartbeats under the old name.
+    #[error("{0} has sent a heartbeat recently, so it may still be running")]
     Heard(NodeId),
-    /// Too few of the other replicas of a group are heard of to have a majority without it.
-    #[error("the other replicas of {0} are no majority that is heard of")]
+    /// The other live replicas of a group are not a quorum.
+    #[error("the other replicas of {0} do not form a live quorum")]
     NoMajority(GroupId),
     /// Another replica of one of its groups is being rebuilt.
     #[error("{0} is being rebuilt, and one replica of a group is rebuilt at a time")]
     Rebuilding(NodeId),
-    /// It took a place a short time ago.
-    #[error("it lost its disk a short time ago already; it may try again in {ms} ms")]
+    /// The process was rebuilt a short time ago.
+    #[error("the process was rebuilt recently; it may be rebuilt again in {ms} ms")]
     TooSoon {
         /// Milliseconds left.
         ms: u64,

@@ -99,15 +99,15 @@ pub struct ClockReading {
     pub skewed: Vec<(NodeId, ClockSkew)>,
 }
 
-/// Most ways to store blocks that are told at once: more than the policies of any cluster use.
+/// Maximum number of schemes in one report. No realistic set of policies uses more.
 pub const SCHEMES_MAX: usize = 64;
 
-/// A way in which blocks are stored.
+/// An erasure scheme on a storage class.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SchemeInUse {
-    /// On these disks.
+    /// The storage class.
     pub class: StorageClass,
-    /// As these blocks.
+    /// The numbers of data and parity blocks.
     pub scheme: Scheme,
 }
 
@@ -116,10 +116,10 @@ pub struct SchemeInUse {
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum SpaceLevel {
-    /// Enough.
+    /// The disk has enough free space.
     #[default]
     Ample,
-    /// What makes metadata grow is refused where a majority is no better.
+    /// Space is low. A group refuses to grow unless a majority of its replicas has enough.
     Low,
     /// The reserve is used up, too.
     Critical,
@@ -128,7 +128,7 @@ pub enum SpaceLevel {
 /// The disk of a process that holds metadata.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpaceReport {
-    /// The verdict.
+    /// How urgent the lack of space is.
     pub level: SpaceLevel,
     /// Bytes that are left, the reserve included.
     pub available_bytes: u64,

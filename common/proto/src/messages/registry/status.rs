@@ -38,15 +38,15 @@ pub struct GetUpgradeStatus;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ListLostProcesses;
 
-/// How bad something is.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Fine.
+    /// The cluster is healthy.
     Ok,
     /// Redundancy is reduced; everything works.
     Degraded,
-    /// Something does not work.
+    /// Some operations fail or block.
     Down,
 }
 
@@ -55,7 +55,7 @@ pub enum Severity {
 pub struct HealthFinding {
     /// Stable code, as in `BLOCK_SERVICE_STALE`.
     pub code: String,
-    /// How bad.
+    /// Its severity.
     pub severity: Severity,
     /// What is wrong.
     pub what: String,
