@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use eggs_client::{Client, ClientError};
 use eggs_proto::damage::{DataNews, EXAMPLES_MAX};
 use eggs_proto::registry::ListDamageReporters;
-use eggs_proto::{Feature, NodeId, ShardId};
+use eggs_proto::{NodeId, ShardId};
 use futures::future::join_all;
 
 use crate::Args;

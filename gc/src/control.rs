@@ -5,10 +5,10 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
-use eggs_client::{Client, ClientError};
+use eggs_client::Client;
+use eggs_proto::NodeId;
 use eggs_proto::registry::ReportWork;
 use eggs_proto::work::{WorkKind, WorkProgress, WorkStatus};
-use eggs_proto::{NodeId, Refusal};
 use eggs_rpc::TokenBucket;
 use tokio::sync::watch;
 use tokio::time::Instant;

@@ -9,7 +9,7 @@ void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v)
 		eggs_put_int(w, v->value);
 }
 
-void wire_put_registry_request_map(struct eggs_writer *w, const struct wire_registry_request_map *v)
+void wire_put_get_map(struct eggs_writer *w, const struct wire_get_map *v)
 {
 	wire_put_option_u64(w, &v->known);
 	wire_put_option_u64(w, &v->known_fills);
@@ -19,12 +19,31 @@ void wire_put_registry_request(struct eggs_writer *w, const struct wire_registry
 {
 	eggs_put_int(w, v->kind);
 	switch (v->kind) {
-	case wire_registry_request_is_map:
-		wire_put_registry_request_map(w, &v->map);
+	case wire_registry_request_is_get_map:
+		wire_put_get_map(w, &v->get_map);
 		break;
 	default:
 		w->bad = true;
 	}
+}
+
+void wire_put_request_id(struct eggs_writer *w, const struct wire_request_id *v)
+{
+	eggs_put_int(w, v->client);
+	eggs_put_int(w, v->sequence);
+}
+
+void wire_put_option_request_id(struct eggs_writer *w, const struct wire_option_request_id *v)
+{
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_request_id(w, &v->value);
+}
+
+void wire_put_registry_call(struct eggs_writer *w, const struct wire_registry_call *v)
+{
+	wire_put_registry_request(w, &v->request);
+	wire_put_option_request_id(w, &v->id);
 }
 
 void wire_put_block_facts(struct eggs_writer *w, const struct wire_block_facts *v)
@@ -48,15 +67,7 @@ void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_
 	eggs_put_int(w, v->block);
 	eggs_put_int(w, v->page);
 	eggs_put_int(w, v->pages);
-}
-
-void wire_put_block_request_read_known(struct eggs_writer *w, const struct wire_block_request_read_known *v)
-{
-	eggs_put_int(w, v->service);
-	eggs_put_int(w, v->block);
-	eggs_put_int(w, v->checksum);
-	eggs_put_int(w, v->page);
-	eggs_put_int(w, v->pages);
+	wire_put_option_u64(w, &v->checksum);
 }
 
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v)
@@ -69,29 +80,25 @@ void wire_put_block_request(struct eggs_writer *w, const struct wire_block_reque
 	case wire_block_request_is_read:
 		wire_put_block_request_read(w, &v->read);
 		break;
-	case wire_block_request_is_read_known:
-		wire_put_block_request_read_known(w, &v->read_known);
-		break;
 	default:
 		w->bad = true;
 	}
 }
 
-void wire_put_request_id(struct eggs_writer *w, const struct wire_request_id *v)
+void wire_put_query_route(struct eggs_writer *w, const struct wire_query_route *v)
 {
-	eggs_put_int(w, v->client);
-	eggs_put_int(w, v->sequence);
-}
-
-void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v)
-{
-	wire_put_request_id(w, &v->id);
-}
-
-void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v)
-{
-	eggs_put_int(w, v->owner);
-	wire_put_option_u64(w, &v->answered);
+	eggs_put_int(w, v->kind);
+	switch (v->kind) {
+	case wire_query_route_is_leader:
+		break;
+	case wire_query_route_is_any_replica:
+		break;
+	case wire_query_route_is_loan_holder:
+		eggs_put_int(w, v->loan_holder);
+		break;
+	default:
+		w->bad = true;
+	}
 }
 
 void wire_put_entry_name(struct eggs_writer *w, const struct wire_entry_name *v)
@@ -115,15 +122,30 @@ void wire_put_file_place(struct eggs_writer *w, const struct wire_file_place *v)
 	}
 }
 
-void wire_put_shard_request_query_placed(struct eggs_writer *w, const struct wire_shard_request_query_placed *v)
+void wire_put_option_file_place(struct eggs_writer *w, const struct wire_option_file_place *v)
 {
-	wire_put_file_place(w, &v->place);
+	eggs_put_u8(w, v->is_some);
+	if (v->is_some)
+		wire_put_file_place(w, &v->value);
 }
 
-void wire_put_shard_request_change_placed(struct eggs_writer *w, const struct wire_shard_request_change_placed *v)
+void wire_put_shard_request_query(struct eggs_writer *w, const struct wire_shard_request_query *v)
 {
-	wire_put_file_place(w, &v->place);
+	wire_put_query_route(w, &v->route);
+	wire_put_option_file_place(w, &v->place);
+}
+
+void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v)
+{
 	wire_put_request_id(w, &v->id);
+	wire_put_option_u64(w, &v->client);
+	wire_put_option_file_place(w, &v->place);
+}
+
+void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v)
+{
+	eggs_put_int(w, v->owner);
+	wire_put_option_u64(w, &v->answered);
 }
 
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v)
@@ -131,18 +153,13 @@ void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_reque
 	eggs_put_int(w, v->kind);
 	switch (v->kind) {
 	case wire_shard_request_is_query:
+		wire_put_shard_request_query(w, &v->query);
 		break;
 	case wire_shard_request_is_change:
 		wire_put_shard_request_change(w, &v->change);
 		break;
 	case wire_shard_request_is_await_recall:
 		wire_put_recall_request(w, &v->await_recall);
-		break;
-	case wire_shard_request_is_query_placed:
-		wire_put_shard_request_query_placed(w, &v->query_placed);
-		break;
-	case wire_shard_request_is_change_placed:
-		wire_put_shard_request_change_placed(w, &v->change_placed);
 		break;
 	default:
 		w->bad = true;
@@ -207,6 +224,11 @@ void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard
 	wire_put_option_u64(w, &v->version);
 }
 
+void wire_put_shard_query_directory(struct eggs_writer *w, const struct wire_shard_query_directory *v)
+{
+	eggs_put_int(w, v->dir);
+}
+
 void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_shard_query_get_xattr *v)
 {
 	eggs_put_int(w, v->inode);
@@ -216,12 +238,6 @@ void wire_put_shard_query_get_xattr(struct eggs_writer *w, const struct wire_sha
 void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v)
 {
 	eggs_put_int(w, v->inode);
-}
-
-void wire_put_shard_query_directory_at_level(struct eggs_writer *w, const struct wire_shard_query_directory_at_level *v)
-{
-	eggs_put_int(w, v->dir);
-	eggs_put_int(w, v->level);
 }
 
 void wire_put_lock_space(struct eggs_writer *w, const struct wire_lock_space *v)
@@ -286,14 +302,14 @@ void wire_put_shard_query(struct eggs_writer *w, const struct wire_shard_query *
 	case wire_shard_query_is_extents:
 		wire_put_shard_query_extents(w, &v->extents);
 		break;
+	case wire_shard_query_is_directory:
+		wire_put_shard_query_directory(w, &v->directory);
+		break;
 	case wire_shard_query_is_get_xattr:
 		wire_put_shard_query_get_xattr(w, &v->get_xattr);
 		break;
 	case wire_shard_query_is_list_xattrs:
 		wire_put_shard_query_list_xattrs(w, &v->list_xattrs);
-		break;
-	case wire_shard_query_is_directory_at_level:
-		wire_put_shard_query_directory_at_level(w, &v->directory_at_level);
 		break;
 	case wire_shard_query_is_test_lock:
 		wire_put_shard_query_test_lock(w, &v->test_lock);

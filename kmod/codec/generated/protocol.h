@@ -21,7 +21,7 @@
 #define EGGS_DRAFT_RENEW_MS 3000U
 #define EGGS_LOCK_RENEW_MS 10000U
 #define EGGS_LOCK_RANGES_MAX 256U
-#define EGGS_PROTOCOL_VERSION 4U
+#define EGGS_PROTOCOL_VERSION 5U
 
 struct wire_option_u64 {
 	bool is_some;
@@ -29,70 +29,96 @@ struct wire_option_u64 {
 };
 void wire_put_option_u64(struct eggs_writer *w, const struct wire_option_u64 *v);
 
-struct wire_registry_request_map {
+struct wire_get_map {
 	struct wire_option_u64 known;
 	struct wire_option_u64 known_fills;
 };
-void wire_put_registry_request_map(struct eggs_writer *w, const struct wire_registry_request_map *v);
+void wire_put_get_map(struct eggs_writer *w, const struct wire_get_map *v);
 
 enum {
-	wire_registry_request_is_map = 0,
-	wire_registry_request_is_keys = 1,
-	wire_registry_request_is_register_node = 2,
-	wire_registry_request_is_heartbeat = 3,
-	wire_registry_request_is_set_service_state = 4,
-	wire_registry_request_is_health = 5,
-	wire_registry_request_is_claim = 6,
-	wire_registry_request_is_members = 7,
-	wire_registry_request_is_retire = 8,
-	wire_registry_request_is_space = 9,
-	wire_registry_request_is_pace = 10,
-	wire_registry_request_is_disks = 11,
-	wire_registry_request_is_succeed = 12,
-	wire_registry_request_is_confirm = 13,
-	wire_registry_request_is_schemes = 14,
-	wire_registry_request_is_metrics_address = 15,
-	wire_registry_request_is_root_schemes = 16,
-	wire_registry_request_is_set_quota = 17,
-	wire_registry_request_is_program = 18,
-	wire_registry_request_is_upgrade = 19,
-	wire_registry_request_is_raise_level = 20,
-	wire_registry_request_is_identities = 21,
-	wire_registry_request_is_issue_identity = 22,
-	wire_registry_request_is_revoke_identity = 23,
-	wire_registry_request_is_renew_identity = 24,
-	wire_registry_request_is_settings = 25,
-	wire_registry_request_is_change_setting = 26,
-	wire_registry_request_is_work = 27,
-	wire_registry_request_is_report_work = 28,
-	wire_registry_request_is_rate_share = 29,
-	wire_registry_request_is_describe = 30,
-	wire_registry_request_is_activity = 31,
-	wire_registry_request_is_report_replicas = 32,
-	wire_registry_request_is_position = 33,
-	wire_registry_request_is_claim_location = 34,
-	wire_registry_request_is_reviews = 35,
-	wire_registry_request_is_reviewed = 36,
-	wire_registry_request_is_last_known = 37,
-	wire_registry_request_is_note_recovery = 38,
-	wire_registry_request_is_lost_processes = 39,
-	wire_registry_request_is_data = 40,
-	wire_registry_request_is_note_data = 41,
-	wire_registry_request_is_clock = 42,
-	wire_registry_request_is_certificates = 43,
-	wire_registry_request_is_change_certificates = 44,
-	wire_registry_request_is_dashboard = 45,
-	wire_registry_request_is_map_part = 46,
-	wire_registry_request_is_damage = 47,
+	wire_registry_request_is_get_map = 0,
+	wire_registry_request_is_get_map_part = 1,
+	wire_registry_request_is_get_last_known = 2,
+	wire_registry_request_is_get_health = 3,
+	wire_registry_request_is_get_data_status = 4,
+	wire_registry_request_is_list_work = 5,
+	wire_registry_request_is_get_upgrade_status = 6,
+	wire_registry_request_is_list_lost_processes = 7,
+	wire_registry_request_is_report_program = 8,
+	wire_registry_request_is_register_node = 9,
+	wire_registry_request_is_describe_node = 10,
+	wire_registry_request_is_report_metrics_address = 11,
+	wire_registry_request_is_heartbeat = 12,
+	wire_registry_request_is_claim_location = 13,
+	wire_registry_request_is_claim_name = 14,
+	wire_registry_request_is_confirm_name = 15,
+	wire_registry_request_is_name_successor = 16,
+	wire_registry_request_is_retire_node = 17,
+	wire_registry_request_is_report_members = 18,
+	wire_registry_request_is_report_replicas = 19,
+	wire_registry_request_is_get_store_position = 20,
+	wire_registry_request_is_report_space = 21,
+	wire_registry_request_is_report_schemes = 22,
+	wire_registry_request_is_replace_schemes = 23,
+	wire_registry_request_is_report_activity = 24,
+	wire_registry_request_is_report_work = 25,
+	wire_registry_request_is_note_data = 26,
+	wire_registry_request_is_get_clock = 27,
+	wire_registry_request_is_report_clock = 28,
+	wire_registry_request_is_get_keys = 29,
+	wire_registry_request_is_set_service_state = 30,
+	wire_registry_request_is_list_disks = 31,
+	wire_registry_request_is_list_reviews = 32,
+	wire_registry_request_is_note_review = 33,
+	wire_registry_request_is_report_latencies = 34,
+	wire_registry_request_is_report_damage = 35,
+	wire_registry_request_is_list_damage_reporters = 36,
+	wire_registry_request_is_get_settings = 37,
+	wire_registry_request_is_change_setting = 38,
+	wire_registry_request_is_set_quota = 39,
+	wire_registry_request_is_raise_level = 40,
+	wire_registry_request_is_note_recovery = 41,
+	wire_registry_request_is_list_identities = 42,
+	wire_registry_request_is_issue_identity = 43,
+	wire_registry_request_is_renew_identity = 44,
+	wire_registry_request_is_revoke_identity = 45,
+	wire_registry_request_is_get_rate_allowance = 46,
+	wire_registry_request_is_list_certificates = 47,
+	wire_registry_request_is_change_certificates = 48,
+	wire_registry_request_is_issue_sign_in_code = 49,
+	wire_registry_request_is_sign_in = 50,
+	wire_registry_request_is_sign_out = 51,
+	wire_registry_request_is_verify_token = 52,
+	wire_registry_request_is_issue_metrics_token = 53,
+	wire_registry_request_is_revoke_metrics_token = 54,
+	wire_registry_request_is_list_metrics_tokens = 55,
 };
 
 struct wire_registry_request {
 	u32 kind;
 	union {
-		struct wire_registry_request_map map;
+		struct wire_get_map get_map;
 	};
 };
 void wire_put_registry_request(struct eggs_writer *w, const struct wire_registry_request *v);
+
+struct wire_request_id {
+	u64 client;
+	u64 sequence;
+};
+void wire_put_request_id(struct eggs_writer *w, const struct wire_request_id *v);
+
+struct wire_option_request_id {
+	bool is_some;
+	struct wire_request_id value;
+};
+void wire_put_option_request_id(struct eggs_writer *w, const struct wire_option_request_id *v);
+
+struct wire_registry_call {
+	struct wire_registry_request request;
+	struct wire_option_request_id id;
+};
+void wire_put_registry_call(struct eggs_writer *w, const struct wire_registry_call *v);
 
 struct wire_block_facts {
 	u64 service;
@@ -114,17 +140,9 @@ struct wire_block_request_read {
 	u64 block;
 	u32 page;
 	u32 pages;
+	struct wire_option_u64 checksum;
 };
 void wire_put_block_request_read(struct eggs_writer *w, const struct wire_block_request_read *v);
-
-struct wire_block_request_read_known {
-	u64 service;
-	u64 block;
-	u64 checksum;
-	u32 page;
-	u32 pages;
-};
-void wire_put_block_request_read_known(struct eggs_writer *w, const struct wire_block_request_read_known *v);
 
 enum {
 	wire_block_request_is_write = 0,
@@ -134,11 +152,10 @@ enum {
 	wire_block_request_is_list = 4,
 	wire_block_request_is_report = 5,
 	wire_block_request_is_damaged = 6,
-	wire_block_request_is_read_known = 7,
-	wire_block_request_is_locate = 8,
-	wire_block_request_is_describe = 9,
-	wire_block_request_is_store_forwards = 10,
-	wire_block_request_is_read_forwards = 11,
+	wire_block_request_is_locate = 7,
+	wire_block_request_is_describe = 8,
+	wire_block_request_is_store_forwards = 9,
+	wire_block_request_is_read_forwards = 10,
 };
 
 struct wire_block_request {
@@ -146,27 +163,23 @@ struct wire_block_request {
 	union {
 		struct wire_block_request_write write;
 		struct wire_block_request_read read;
-		struct wire_block_request_read_known read_known;
 	};
 };
 void wire_put_block_request(struct eggs_writer *w, const struct wire_block_request *v);
 
-struct wire_request_id {
-	u64 client;
-	u64 sequence;
+enum {
+	wire_query_route_is_leader = 0,
+	wire_query_route_is_any_replica = 1,
+	wire_query_route_is_loan_holder = 2,
 };
-void wire_put_request_id(struct eggs_writer *w, const struct wire_request_id *v);
 
-struct wire_shard_request_change {
-	struct wire_request_id id;
+struct wire_query_route {
+	u32 kind;
+	union {
+		u64 loan_holder;
+	};
 };
-void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v);
-
-struct wire_recall_request {
-	u64 owner;
-	struct wire_option_u64 answered;
-};
-void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v);
+void wire_put_query_route(struct eggs_writer *w, const struct wire_query_route *v);
 
 struct wire_entry_name {
 	u64 dir;
@@ -188,36 +201,44 @@ struct wire_file_place {
 };
 void wire_put_file_place(struct eggs_writer *w, const struct wire_file_place *v);
 
-struct wire_shard_request_query_placed {
-	struct wire_file_place place;
+struct wire_option_file_place {
+	bool is_some;
+	struct wire_file_place value;
 };
-void wire_put_shard_request_query_placed(struct eggs_writer *w, const struct wire_shard_request_query_placed *v);
+void wire_put_option_file_place(struct eggs_writer *w, const struct wire_option_file_place *v);
 
-struct wire_shard_request_change_placed {
-	struct wire_file_place place;
-	struct wire_request_id id;
+struct wire_shard_request_query {
+	struct wire_query_route route;
+	struct wire_option_file_place place;
 };
-void wire_put_shard_request_change_placed(struct eggs_writer *w, const struct wire_shard_request_change_placed *v);
+void wire_put_shard_request_query(struct eggs_writer *w, const struct wire_shard_request_query *v);
+
+struct wire_shard_request_change {
+	struct wire_request_id id;
+	struct wire_option_u64 client;
+	struct wire_option_file_place place;
+};
+void wire_put_shard_request_change(struct eggs_writer *w, const struct wire_shard_request_change *v);
+
+struct wire_recall_request {
+	u64 owner;
+	struct wire_option_u64 answered;
+};
+void wire_put_recall_request(struct eggs_writer *w, const struct wire_recall_request *v);
 
 enum {
 	wire_shard_request_is_query = 0,
 	wire_shard_request_is_change = 1,
-	wire_shard_request_is_query_any = 2,
-	wire_shard_request_is_change_for = 3,
-	wire_shard_request_is_lease = 4,
-	wire_shard_request_is_await_recall = 5,
-	wire_shard_request_is_query_placed = 6,
-	wire_shard_request_is_change_placed = 7,
-	wire_shard_request_is_query_lent = 8,
+	wire_shard_request_is_lease = 2,
+	wire_shard_request_is_await_recall = 3,
 };
 
 struct wire_shard_request {
 	u32 kind;
 	union {
+		struct wire_shard_request_query query;
 		struct wire_shard_request_change change;
 		struct wire_recall_request await_recall;
-		struct wire_shard_request_query_placed query_placed;
-		struct wire_shard_request_change_placed change_placed;
 	};
 };
 void wire_put_shard_request(struct eggs_writer *w, const struct wire_shard_request *v);
@@ -278,6 +299,11 @@ struct wire_shard_query_extents {
 };
 void wire_put_shard_query_extents(struct eggs_writer *w, const struct wire_shard_query_extents *v);
 
+struct wire_shard_query_directory {
+	u64 dir;
+};
+void wire_put_shard_query_directory(struct eggs_writer *w, const struct wire_shard_query_directory *v);
+
 struct wire_shard_query_get_xattr {
 	u64 inode;
 	struct eggs_bytes name;
@@ -288,12 +314,6 @@ struct wire_shard_query_list_xattrs {
 	u64 inode;
 };
 void wire_put_shard_query_list_xattrs(struct eggs_writer *w, const struct wire_shard_query_list_xattrs *v);
-
-struct wire_shard_query_directory_at_level {
-	u64 dir;
-	u32 level;
-};
-void wire_put_shard_query_directory_at_level(struct eggs_writer *w, const struct wire_shard_query_directory_at_level *v);
 
 enum {
 	wire_lock_space_is_flock = 0,
@@ -351,11 +371,10 @@ enum {
 	wire_shard_query_is_audit = 16,
 	wire_shard_query_is_tree = 17,
 	wire_shard_query_is_audit_trees = 18,
-	wire_shard_query_is_directory_at_level = 19,
-	wire_shard_query_is_test_lock = 20,
-	wire_shard_query_is_owners = 21,
-	wire_shard_query_is_list_sorted = 22,
-	wire_shard_query_is_visit_snapshot_directories = 23,
+	wire_shard_query_is_test_lock = 19,
+	wire_shard_query_is_owners = 20,
+	wire_shard_query_is_list_sorted = 21,
+	wire_shard_query_is_visit_snapshot_directories = 22,
 };
 
 struct wire_shard_query {
@@ -366,9 +385,9 @@ struct wire_shard_query {
 		struct wire_shard_query_list list;
 		struct wire_shard_query_read_link read_link;
 		struct wire_shard_query_extents extents;
+		struct wire_shard_query_directory directory;
 		struct wire_shard_query_get_xattr get_xattr;
 		struct wire_shard_query_list_xattrs list_xattrs;
-		struct wire_shard_query_directory_at_level directory_at_level;
 		struct wire_shard_query_test_lock test_lock;
 	};
 };

@@ -415,7 +415,7 @@ mod tests {
             expires_max: Time(5),
             expires_steady: Time(6),
         };
-        check(&identity, expect!["010161010001020003040506"]);
+        check(&identity, expect!["01016101000102000003040506"]);
         let space = SpaceRecord {
             report: SpaceReport {
                 level: SpaceLevel::Critical,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use eggs_client::{Client, ClientError, FollowLast, Intent, TreeOptions};
 use eggs_proto::shard::{DiscardVersion, MarkDeleted, MarkerKind, Replace};
-use eggs_proto::{InodeId, LevelRange, Name, Policy, Refusal, StripePolicy, Time};
+use eggs_proto::{InodeId, Name, Policy, Refusal, StripePolicy, Time};
 
 use crate::cluster::{Cluster, NEW, get, name, noise, put};
 use crate::shards::now;

@@ -27,17 +27,16 @@ fn blocks() {
         ],
         expect![[r#"
             Write 00090a80200b0108080808080808080808080808080808
-            Read 01090a0102
+            Read 01090a0102010b
             Erase 02090a80200b0108080808080808080808080808080808
             Check 03090a
             List 0409010a01
             Report 05090a818680808080800801
             Damaged 0609
-            ReadKnown 07090a0b0102
-            Locate 0809010a
-            Describe 0909010a
-            StoreForwards 0a09010181868080808080080101000180200101020302010100018020010405
-            ReadForwards 0b0901
+            Locate 0709010a
+            Describe 0809010a
+            StoreForwards 0909010181868080808080080101000180200101020302010100018020010405
+            ReadForwards 0a0901
         "#]]
     );
     pin!(

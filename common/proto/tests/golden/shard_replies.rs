@@ -205,21 +205,20 @@ fn parts_of_shard_messages() {
             ShardRequest::AwaitRecall(RecallRequest { owner: 8, answered: Some(RecallId(7)) }),
         ],
         expect![[r#"
-            Query 000c
-            Change 010607158184808080808004
-            QueryAny 020c
-            ChangeFor 03080607158184808080808004
-            Lease 04088184808080808004090a01010b
-            AwaitRecall 05080107
-            QueryPlaced 06008184808080808004016e0c
-            ChangePlaced 0701040607158184808080808004
-            QueryLent 08080c
+            Query 000001008184808080808004016e0c
+            Change 01060700010104158184808080808004
+            Lease 02088184808080808004090a01010b
+            AwaitRecall 03080107
         "#]]
     );
     pin!(
         QueryRoute[Leader, AnyReplica, LoanHolder],
         [QueryRoute::Leader, QueryRoute::AnyReplica, QueryRoute::LoanHolder(8)],
-        expect![[""]]
+        expect![[r#"
+            Leader 00
+            AnyReplica 01
+            LoanHolder 0208
+        "#]]
     );
     pin!(
         Replace[Never, Files, Exchange],
@@ -284,5 +283,5 @@ fn parts_of_shard_messages() {
         shard: ShardId(200),
         request,
     };
-    expect!["c8000c"].assert_eq(&hex(&bytes_of(&call)));
+    expect!["c80000000c"].assert_eq(&hex(&bytes_of(&call)));
 }

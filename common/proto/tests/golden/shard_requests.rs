@@ -94,10 +94,10 @@ fn shard_queries() {
             Audit 100102010201
             Tree 118184808080808004
             AuditTrees 1201018184808080808004818680808080800801
-            TestLock 1481868080808080080101020301
-            Owners 158186808080808008
-            ListSorted 168184808080808004010101020103752e7801
-            VisitSnapshotDirectories 1700010103
+            TestLock 1381868080808080080101020301
+            Owners 148186808080808008
+            ListSorted 158184808080808004010101020103752e7801
+            VisitSnapshotDirectories 1600010103
         "#]]
     );
 }

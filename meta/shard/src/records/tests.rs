@@ -149,26 +149,29 @@ fn names() {
         kind: SnapshotKind::Version,
         search_end: None,
     };
-    check(&snapshot, expect!["01818480808080800401010100"]);
+    check(&snapshot, expect!["01818480808080800401010100000000"]);
     let linked = SnapshotRecord {
         reference: Some(ReferenceId(5)),
         ..snapshot
     };
-    check(&linked, expect!["0181848080808080040101020500"]);
+    check(&linked, expect!["0181848080808080040101010001050000"]);
     let marker = |kind| SnapshotRecord {
         owned: false,
         kind,
         ..snapshot
     };
     let (numbered, null) = (SnapshotKind::Marker, SnapshotKind::NullMarker);
-    check(&marker(numbered), expect!["01818480808080800401010300"]);
-    check(&marker(null), expect!["01818480808080800401010400"]);
+    check(
+        &marker(numbered),
+        expect!["01818480808080800401010000000200"],
+    );
+    check(&marker(null), expect!["01818480808080800401010000000300"]);
     let discarded = SnapshotRecord {
         kind: SnapshotKind::Discarded,
         search_end: Some(Time(7)),
         ..linked
     };
-    check(&discarded, expect!["018184808080808004010105010105010700"]);
+    check(&discarded, expect!["018184808080808004010101000105010107"]);
     let dentry = DentryRecord {
         target: DentryTarget::Reference(FILE, ReferenceId(5)),
         created: Time(1),

@@ -328,7 +328,7 @@ fn the_page_of_health_codes_is_current() {
     for entry in fs::read_dir(package.join("src/health")).unwrap() {
         codes_in(&entry.unwrap().path(), &mut found);
     }
-    codes_in(&package.join("../server/src/status.rs"), &mut found);
+    codes_in(&package.join("../server/src/status/mod.rs"), &mut found);
     let described: Vec<&str> = CODES.iter().map(|described| described.code).collect();
     assert_eq!(described, Vec::from_iter(&found), "in this order");
     assert_eq!(described, HEALTH_CODES);
