@@ -6,9 +6,9 @@ use eggs_proto::block::DamagedBlock;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, KeepOld, LastContent,
-    NewContent, RenewDraft, SaveDraft,
+    NewContent, NewTransient, RenewDraft, SaveDraft,
 };
-use eggs_proto::{BlockServiceId, Cookie, DRAFT_MS, InodeId, SHARD_COUNT, ServiceState};
+use eggs_proto::{BlockServiceId, DRAFT_MS, InodeId, SHARD_COUNT, ServiceState};
 
 use crate::drafts::DraftWatch;
 use crate::heal::{self, heal_blocks};
@@ -29,7 +29,7 @@ fn at(dir: InodeId, text: &str) -> EntryName {
     EntryName { dir, name }
 }
 
-fn content((file, cookie): (InodeId, Cookie)) -> NewContent {
+fn content(NewTransient { file, cookie }: NewTransient) -> NewContent {
     let last = LastContent::Proofs(Vec::new());
     NewContent { file, cookie, last }
 }
@@ -44,18 +44,18 @@ fn terms(place: EntryName, replaces: Option<InodeId>, at_deadline: DraftFate) ->
 }
 
 /// Saves a draft of three blocks on the shard of root.
-fn save(cluster: &TestCluster, terms: DraftTerms) -> (InodeId, Cookie) {
-    let (file, cookie) = cluster.store(ROOT);
+fn save(cluster: &TestCluster, terms: DraftTerms) -> NewTransient {
+    let NewTransient { file, cookie } = cluster.store(ROOT);
     let save = SaveDraft {
         file,
         cookie,
-        content: content((file, cookie)),
+        content: content(NewTransient { file, cookie }),
         attributes: NEW,
         ctime: None,
         terms,
     };
     cluster.must(file.shard(), save);
-    (file, cookie)
+    NewTransient { file, cookie }
 }
 
 /// Gives a file on the shard of root new content.
@@ -88,10 +88,12 @@ fn moved_file(cluster: &TestCluster) -> (InodeId, InodeId) {
 fn a_pass_ends_drafts_as_their_terms_say() {
     let cluster = TestCluster::new();
     let (dir, file) = moved_file(&cluster);
-    let (shown, _) = save(&cluster, terms(at(ROOT, "new"), None, DraftFate::Show));
-    let (local, _) = save(&cluster, terms(at(ROOT, "half"), None, DraftFate::SetAside));
+    let NewTransient { file: shown, .. } =
+        save(&cluster, terms(at(ROOT, "new"), None, DraftFate::Show));
+    let NewTransient { file: local, .. } =
+        save(&cluster, terms(at(ROOT, "half"), None, DraftFate::SetAside));
     let foreign = terms(at(dir, "f"), Some(file), DraftFate::SetAside);
-    let (foreign, _) = save(&cluster, foreign);
+    let NewTransient { file: foreign, .. } = save(&cluster, foreign);
     let mut memory = PassMemory::default();
     assert_eq!(run(pass::run(&cluster, &mut memory)).stats.drafts, 0);
     cluster.wait_ms(DRAFT_MS);
@@ -124,7 +126,7 @@ fn the_loop_ends_a_draft_soon_after_its_deadline() {
         let (cluster, mut drafts) = (TestCluster::new(), DraftWatch::default());
         assert_eq!(watch(&cluster, &mut drafts, 0..saved), None);
         assert_eq!(cluster.queries.get(), SHARD_COUNT as u64, "one look");
-        let (file, _) = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
+        let NewTransient { file, .. } = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
         let ended = watch(&cluster, &mut drafts, saved..60).unwrap();
         assert!((15..=20).contains(&(ended + 1 - saved)), "{saved} {ended}");
         assert_eq!(cluster.lookup(ROOT, "f"), Some(file));
@@ -137,7 +139,7 @@ fn the_loop_leaves_renewed_drafts_and_other_transient_files() {
     cluster.begin(ROOT);
     cluster.wait_ms(eggs_proto::TRANSIENT_MS);
     let terms = terms(at(ROOT, "f"), None, DraftFate::Show);
-    let (file, cookie) = save(&cluster, terms.clone());
+    let NewTransient { file, cookie } = save(&cluster, terms.clone());
     for second in (0..60).step_by(10) {
         let terms = terms.clone();
         cluster.must(
@@ -178,7 +180,7 @@ fn is_on(cluster: &TestCluster, file: InodeId, service: BlockServiceId) -> bool 
 #[test]
 fn blocks_of_a_draft_are_healed_and_drained() {
     let cluster = TestCluster::new();
-    let (file, _) = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
+    let NewTransient { file, .. } = save(&cluster, terms(at(ROOT, "f"), None, DraftFate::Show));
     let blocks = cluster.blocks(file);
     cluster.lose(blocks[0].service);
     assert_eq!(heal(&cluster).blocks, 1);

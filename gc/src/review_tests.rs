@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use eggs_proto::location::DiskReview;
+use eggs_proto::shard::NewTransient;
 use eggs_proto::{BlockServiceId, Epoch, InodeId, ServiceState, ShardId};
 
 use crate::review::{UnfinishedFiles, review_shard};
@@ -90,7 +91,7 @@ fn review_ends_only_when_a_crowded_extent_has_found_room() {
 #[test]
 fn review_waits_for_a_crowded_file_that_is_being_written() {
     let cluster = TestCluster::new();
-    let (file, _) = cluster.store(ROOT);
+    let NewTransient { file, .. } = cluster.store(ROOT);
     let moved = crowd(&cluster, file);
     assert_eq!(
         review(&cluster, moved, &mut UnfinishedFiles::new()),

@@ -322,7 +322,7 @@ impl TestCluster {
     }
 
     /// A transient file whose three blocks are stored.
-    pub fn store(&self, dir: InodeId) -> (InodeId, Cookie) {
+    pub fn store(&self, dir: InodeId) -> NewTransient {
         let (file, cookie, placed) = self.begin(dir);
         let proof = |block: &PlacedBlock| {
             let key = key_of(block.facts.service).unwrap();
@@ -335,12 +335,12 @@ impl TestCluster {
             proofs: placed.iter().map(proof).collect(),
         };
         self.must(dir.shard(), certify);
-        (file, cookie)
+        NewTransient { file, cookie }
     }
 
     /// A linked file of three blocks.
     pub fn write(&self, dir: InodeId, text: &str) -> InodeId {
-        let (file, cookie) = self.store(dir);
+        let NewTransient { file, cookie } = self.store(dir);
         let link = ShardChange::Publish(Publish {
             file,
             cookie,

@@ -41,10 +41,10 @@ impl HostilePeers {
             tasks.spawn(stay_silent(*address, RAMP * number / SILENT_CONNECTIONS));
         }
         let payload = Bytes::from(vec![0; PAYLOAD_BYTES_MAX as usize]);
-        for server in self.servers.repeat(STALLS_PER_SERVER) {
+        for (server, kind) in self.servers.repeat(STALLS_PER_SERVER) {
             let credentials = self.guest.credentials.clone();
             let guest = eggs_rpc::Client::new(credentials, "stalls", ClientLimits::default());
-            tasks.spawn(stall_request(guest, server, payload.clone()));
+            tasks.spawn(stall_request(guest, server, kind, payload.clone()));
         }
         Ok(())
     }
@@ -63,7 +63,8 @@ async fn stay_silent(address: SocketAddr, delay: Duration) -> Result<()> {
 /// Sends a request through a relay that soon stops forwarding it.
 async fn stall_request(
     guest: eggs_rpc::Client,
-    (server, kind): (SocketAddr, MessageKind),
+    server: SocketAddr,
+    kind: MessageKind,
     payload: Bytes,
 ) -> Result<()> {
     let relay = TcpListener::bind("127.0.0.1:0").await?;

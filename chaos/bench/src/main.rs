@@ -240,7 +240,7 @@ fn metadata_in_depth(
         runtime.block_on(huge::measure(&plan, meta.entries, report))?;
     }
     if meta.files > 0 {
-        with_many_files(args, meta, (&plan, dataset), runtime, report)?;
+        with_many_files(args, meta, &plan, dataset, runtime, report)?;
     }
     drop(machines);
     restart(&cluster, report)
@@ -250,7 +250,8 @@ fn metadata_in_depth(
 fn with_many_files(
     args: &Args,
     meta: &MetaArgs,
-    (plan, mut dataset): (&MetadataPlan<'_>, BenchDataset),
+    plan: &MetadataPlan<'_>,
+    mut dataset: BenchDataset,
     runtime: &Runtime,
     report: &mut BenchReport,
 ) -> Result<()> {

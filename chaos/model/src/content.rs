@@ -79,7 +79,8 @@ impl Model {
     /// its offset in each. Those that belong to another directory keep the old blocks.
     pub fn convert(
         &mut self,
-        (dir, file): (InodeId, InodeId),
+        dir: InodeId,
+        file: InodeId,
         sharers: &[(InodeId, u64)],
         new: &[Checksum],
     ) {
@@ -103,7 +104,7 @@ impl Model {
     }
 
     /// Adds an old version with the attributes of `file`, which may be a draft with the same inode.
-    pub fn kept(&mut self, at: &Entry, (file, inode): (InodeId, InodeId), content: Vec<Piece>) {
+    pub fn kept(&mut self, at: &Entry, file: InodeId, inode: InodeId, content: Vec<Piece>) {
         self.free_reserved(inode);
         self.files.insert(inode, File::Linked(content));
         self.modes

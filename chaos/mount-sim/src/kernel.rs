@@ -14,28 +14,14 @@ use eggs_proto::shard::{LockKind, LockRange, LockSpace};
 
 use crate::cluster::{NAMES, SimResult};
 use crate::mount::{SimMount, SimNode};
+use crate::opened::{OpenFacts, OpenFlags};
 use crate::plan::Workload;
 use crate::world::World;
 
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct OpenFlags {
-    /// `None` to read. Programs that write also pass `O_CREAT`.
-    pub mode: Option<WriteMode>,
-    pub truncates: bool,
-    pub is_exclusive: bool,
-}
-
 /// What `open` makes, and what `dup` and `fork` share.
 pub(crate) struct FileDescription {
-    pub handle: u64,
+    pub facts: OpenFacts,
     pub node: Rc<SimNode>,
-    pub flags: OpenFlags,
-    pub name: &'static str,
-    pub opener: u64,
-    /// The oracle's number for the time in which the node has writers.
-    pub session: usize,
-    /// The oracle's clock before the `open`.
-    pub began: u64,
     descriptors: Cell<u32>,
     offset: Cell<u64>,
 }
@@ -94,7 +80,7 @@ pub(crate) async fn run_programs(mount: Rc<SimMount>, count: u64) {
                 mount.note(|| {
                     format!(
                         "process {id} has handle {} of {}",
-                        file.handle, file.node.id
+                        file.facts.handle, file.node.id
                     )
                 });
                 let mount = mount.clone();
@@ -159,13 +145,16 @@ async fn open(
     flags.truncates &= found.is_some();
     let (descriptors, offset, handle) = (Cell::new(1), Cell::new(0), world.number());
     let mut file = FileDescription {
-        handle,
+        facts: OpenFacts {
+            handle,
+            node: node.id,
+            flags,
+            name,
+            opener,
+            session: 0,
+            began,
+        },
         node,
-        flags,
-        name,
-        opener,
-        session: 0,
-        began,
         descriptors,
         offset,
     };
@@ -173,7 +162,10 @@ async fn open(
         return Ok(Rc::new(file));
     };
     mount.read_queue();
-    file.session = world.oracle.borrow_mut().opened(mount.id, &file, found);
+    file.facts.session = world
+        .oracle
+        .borrow_mut()
+        .opened(mount.id, &file.facts, found);
     let file = Rc::new(file);
     let opened = mount.open_to_write(&file, mode).await;
     opened.inspect_err(|_| queue_release(mount, &file))?;
@@ -206,7 +198,7 @@ async fn send_request(mount: &Rc<SimMount>) {
 }
 
 fn queue_release(mount: &Rc<SimMount>, file: &Rc<FileDescription>) {
-    mount.world.oracle.borrow_mut().released(file);
+    mount.world.oracle.borrow_mut().released(&file.facts);
     mount.releases.borrow_mut().push_back(file.clone());
     let reader = mount.clone();
     mount.world.spawn(mount.id, async move {
@@ -254,8 +246,8 @@ impl SimProcess {
         use SystemCall::{
             Close, Dup, Fork, ForkExec, Idle, Lock, Read, Redirect, Sync, Truncate, Unlock, Write,
         };
-        let (world, writes) = (&*self.mount.world, self.file.flags.mode.is_some());
-        let may_lock = self.id == self.file.opener;
+        let (world, writes) = (&*self.mount.world, self.file.facts.flags.mode.is_some());
+        let may_lock = self.id == self.file.facts.opener;
         let call = world.dice.pick(match world.plan.workload {
             Workload::Counters if self.holds_lock => &[Write, Write, Write, Truncate, Unlock],
             Workload::Counters => &[Lock, Lock, Lock, Lock, Unlock],
@@ -286,15 +278,16 @@ impl SimProcess {
                     _other => 0,
                 };
                 mount.note(|| format!("  to {size} bytes"));
-                mount.resize((&file, self.id), size).await?;
+                mount.resize(&file, self.id, size).await?;
             }
-            SystemCall::Sync if file.flags.mode.is_none() => {}
+            SystemCall::Sync if file.facts.flags.mode.is_none() => {}
             SystemCall::Sync => {
-                let began = world.oracle.borrow_mut().syncs(&file);
+                let began = world.oracle.borrow_mut().syncs(&file.facts);
                 let synced = mount.sync(&file).await;
                 world.oracle.borrow_mut().acknowledge(
                     &world.shard.borrow(),
-                    (&file, None),
+                    &file.facts,
+                    None,
                     began,
                     &synced,
                 );
@@ -343,7 +336,7 @@ impl SimProcess {
             .dice
             .below(if world.dice.percent(10) { 6000 } else { 30 });
         let position = match world.plan.workload {
-            _ if file.flags.mode == Some(WriteMode::Append) => WritePosition::End,
+            _ if file.facts.flags.mode == Some(WriteMode::Append) => WritePosition::End,
             Workload::Slots => WritePosition::At(world.oracle.borrow_mut().take_slot(len)),
             Workload::Mixed if world.dice.percent(25) => WritePosition::At(world.dice.below(100)),
             Workload::Mixed | Workload::Counters if world.dice.percent(50) => {
@@ -353,7 +346,7 @@ impl SimProcess {
                 WritePosition::At(file.offset.replace(file.offset.get() + len))
             }
         };
-        self.mount.write((file, self.id), position, len).await
+        self.mount.write(file, self.id, position, len).await
     }
 
     fn draw_lock(&self) -> HeldLock {
@@ -369,10 +362,14 @@ impl SimProcess {
             range.first = world.dice.below(4);
             range.last = range.first + world.dice.below(4);
         }
-        let owner = if is_record { self.id } else { self.file.handle };
+        let owner = if is_record {
+            self.id
+        } else {
+            self.file.facts.handle
+        };
         HeldLock {
             owner,
-            handle: self.file.handle,
+            handle: self.file.facts.handle,
             process: 0,
             range,
         }
@@ -396,13 +393,13 @@ impl SimProcess {
             world
                 .oracle
                 .borrow_mut()
-                .locked((self.mount.id, inode), &self.file, lock);
+                .locked(self.mount.id, inode, &self.file.facts, lock);
             self.holds_lock = lock.range == LockRange::whole(lock.range.space, LockKind::Exclusive);
             let seen = self.mount.read(&self.file).await?;
             world
                 .oracle
                 .borrow_mut()
-                .read_under_lock(self.file.name, &seen);
+                .read_under_lock(self.file.facts.name, &seen);
             break;
         }
         Ok(())
@@ -427,13 +424,14 @@ impl SimProcess {
         let began = world
             .oracle
             .borrow_mut()
-            .closes(file, close, self.mount.is_contained);
+            .closes(&file.facts, close, self.mount.is_contained);
         let closed = self.mount.flush(file, close).await;
         self.mount
             .note(|| format!("process {} has closed a descriptor: {closed:?}", self.id));
         world.oracle.borrow_mut().acknowledge(
             &world.shard.borrow(),
-            (file, Some(self.id)),
+            &file.facts,
+            Some(self.id),
             began,
             &closed,
         );

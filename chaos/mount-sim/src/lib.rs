@@ -8,10 +8,13 @@
 //! where it came from. All content is inline, and all names are in one directory.
 
 mod cluster;
+mod dice;
 mod kernel;
 #[cfg(test)]
 mod loans;
 mod mount;
+mod network;
+mod opened;
 mod oracle;
 mod plan;
 mod run;

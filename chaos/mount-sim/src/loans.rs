@@ -20,7 +20,7 @@ use eggs_proto::{FileTime, InodeId, LOAN_MS, Name, NewAttributes, Refusal, Reque
 use eggs_shard::leader::{Fate, LeaderStep, PendingRequest, QuerySender, ShardLeader};
 
 use crate::cluster::{NO_FAULT, SHARD, SimShard, expected, place};
-use crate::world::Dice;
+use crate::dice::Dice;
 
 const DIR: InodeId = InodeId::ROOT;
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
@@ -283,7 +283,7 @@ impl LoanRun {
             note: String::new(),
         };
         let Flight { id, change, .. } = self.flight(client, create.into());
-        let created = self.shard.apply((PeerRole::Client, client), id, change);
+        let created = self.shard.apply(PeerRole::Client, client, id, change);
         let NewTransient { file, cookie } = expected(created.expect("nothing refuses it"));
         let last = LastContent::Inline(vec![1]);
         FinishedFile {
@@ -392,8 +392,12 @@ impl LoanRun {
     fn apply(&mut self, flight: &mut Flight) -> Result<Reply, String> {
         let holder = self.promises.as_ref().map(|it| it.holder);
         let client = holder.filter(|_| self.bug == Some(LoanBug::ChangePassesLoan));
-        let sender = (PeerRole::Client, client.unwrap_or(flight.id.client));
-        let reply = self.shard.apply(sender, flight.id, flight.change.clone());
+        let reply = self.shard.apply(
+            PeerRole::Client,
+            client.unwrap_or(flight.id.client),
+            flight.id,
+            flight.change.clone(),
+        );
         if std::mem::replace(&mut flight.is_repeated, true) {
             return Ok(reply);
         }

@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fmt;
 use std::ops::{Deref, DerefMut};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
@@ -19,19 +18,10 @@ use eggs_proto::{Attributes, ContentStamp, DRAFT_RENEW_MS, InodeId, Refusal};
 use eggs_shard::leader::{LeaderStep, PendingRequest};
 
 use crate::cluster::{SimError, SimResult, StoredContent, place};
-use crate::kernel::{FileDescription, OpenFlags};
+use crate::kernel::FileDescription;
+use crate::opened::{NodeId, OpenFlags};
 use crate::plan::PlantedBug;
 use crate::world::{QueueTicket, TurnQueue, World};
-
-/// An inode, and which of its nodes. A further one exists while readers keep an old version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct NodeId(InodeId, u32);
-
-impl fmt::Display for NodeId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "node {}.{}", self.0, self.1)
-    }
-}
 
 /// An open file.
 pub(crate) struct SimNode {
@@ -298,7 +288,7 @@ impl SimMount {
         if file.links == 0 && !file.core.has_writers() {
             return Err(Refusal::NotFound.into());
         }
-        let is_free = open.flags.truncates
+        let is_free = open.facts.flags.truncates
             || file.core.is_replacement()
             || file.core.is_nameless()
             || self.world.plan.plants(PlantedBug::PolicyIgnored)
@@ -308,9 +298,9 @@ impl SimMount {
             false => WriteAccess::by_policy(self.world.plan.policy, mode, file.core.size()),
         };
         file.core
-            .opened(open.handle, access.ok_or(SimError::ReadOnly)?);
-        if open.flags.truncates {
-            self.resize_locked(&mut file, (open, open.opener), None)
+            .opened(open.facts.handle, access.ok_or(SimError::ReadOnly)?);
+        if open.facts.flags.truncates {
+            self.resize_locked(&mut file, open, open.facts.opener, None)
                 .await?;
         }
         self.settle(&mut file).await
@@ -330,7 +320,8 @@ impl SimMount {
 
     pub async fn write(
         self: &Rc<Self>,
-        (open, process): (&FileDescription, u64),
+        open: &FileDescription,
+        process: u64,
         position: WritePosition,
         len: u64,
     ) -> SimResult<()> {
@@ -340,7 +331,7 @@ impl SimMount {
         let offset = file.core.offset_of(position);
         let (range, fixed) = (
             offset..offset + len,
-            file.core.fixed_bytes(Some(open.handle)),
+            file.core.fixed_bytes(Some(open.facts.handle)),
         );
         if position == WritePosition::At(offset) && offset < fixed {
             let stored = self.world.fetch(self.id, file.stored()).await?;
@@ -356,7 +347,7 @@ impl SimMount {
             self.world
                 .oracle
                 .borrow_mut()
-                .wrote((open, process), file.inode, range.clone());
+                .wrote(&open.facts, process, file.inode, range.clone());
         self.note(|| format!("  {}: write #{value} at {range:?}", open.node.id));
         let end = file.written.len().max(range.end as usize);
         file.written.resize(end, 0);
@@ -378,20 +369,24 @@ impl SimMount {
         }
     }
 
-    pub async fn resize(&self, by: (&FileDescription, u64), size: u64) -> SimResult<()> {
-        let mut file = self.lock_file(&by.0.node).await;
-        if size != 0 && size != file.core.size() && size < file.core.fixed_bytes(Some(by.0.handle))
+    pub async fn resize(&self, open: &FileDescription, process: u64, size: u64) -> SimResult<()> {
+        let mut file = self.lock_file(&open.node).await;
+        if size != 0
+            && size != file.core.size()
+            && size < file.core.fixed_bytes(Some(open.facts.handle))
         {
             return Err(SimError::ReadOnly);
         }
-        self.resize_locked(&mut file, by, Some(size)).await
+        self.resize_locked(&mut file, open, process, Some(size))
+            .await
     }
 
     /// Without a size, this is `O_TRUNC`.
     async fn resize_locked(
         &self,
         file: &mut LockedFile,
-        (open, process): (&FileDescription, u64),
+        open: &FileDescription,
+        process: u64,
         size: Option<u64>,
     ) -> SimResult<()> {
         file.core.prepare_resize(size.unwrap_or(0));
@@ -399,9 +394,9 @@ impl SimMount {
         self.world
             .oracle
             .borrow_mut()
-            .resized(open, size.unwrap_or(0));
+            .resized(&open.facts, size.unwrap_or(0));
         match size {
-            Some(size) => file.core.resize(open.handle, size),
+            Some(size) => file.core.resize(open.facts.handle, size),
             None => file.core.replace(),
         }
         if size.unwrap_or(0) == 0 {
@@ -437,7 +432,7 @@ impl SimMount {
 impl SimMount {
     pub async fn flush(&self, open: &FileDescription, mut close: DescriptorClose) -> SimResult<()> {
         let (plan, mut stored) = (self.world.plan, Ok(()));
-        if open.flags.mode.is_some() && !plan.plants(PlantedBug::FlushDropped) {
+        if open.facts.flags.mode.is_some() && !plan.plants(PlantedBug::FlushDropped) {
             let mut file = self.lock_file(&open.node).await;
             close.began = self.is_contained || [0, close.owner.0].contains(&file.began_by);
             close.killed &= !self.is_contained && !plan.plants(PlantedBug::KillOverlooked);
@@ -462,6 +457,7 @@ impl SimMount {
     pub fn read_queue(self: &Rc<Self>) {
         for open in self.releases.take() {
             let turn = open
+                .facts
                 .flags
                 .mode
                 .map(|_| (open.node.turns.ticket(), Rc::new(())));
@@ -480,18 +476,18 @@ impl SimMount {
         let node = &open.node;
         if let Some((ticket, gate)) = turn {
             let mut file = self.lock_with(node, ticket).await;
-            self.note(|| format!("RELEASE of handle {}", open.handle));
-            file.core.released(open.handle);
+            self.note(|| format!("RELEASE of handle {}", open.facts.handle));
+            file.core.released(open.facts.handle);
             file.closing = Some(gate);
             let stored = self.settle(&mut file).await;
             self.world.oracle.borrow_mut().demand_success(&stored);
             file.closing = None;
         }
         let _expires_otherwise = self
-            .change_locks(&open, LockRequest::Release(open.handle))
+            .change_locks(&open, LockRequest::Release(open.facts.handle))
             .await;
         node.writers
-            .set(node.writers.get() - u32::from(open.flags.mode.is_some()));
+            .set(node.writers.get() - u32::from(open.facts.flags.mode.is_some()));
         if node.users.replace(node.users.get() - 1) == 1 {
             self.nodes.borrow_mut().remove(&node.id);
             if node.view.get().inode != node.id.0 {

@@ -11,8 +11,7 @@ use eggs_proto::shard::{ShardChange, ShardReply};
 use eggs_proto::{EditPolicy, InodeId};
 
 use crate::cluster::{NAMES, SHARD, SimResult, SimShard};
-use crate::kernel::FileDescription;
-use crate::mount::NodeId;
+use crate::opened::{NodeId, OpenFacts};
 use crate::plan::{RunPlan, Workload};
 
 /// What a mount promises: see `docs/use/mount.md`.
@@ -167,11 +166,11 @@ impl Oracle {
     }
 
     /// Returns the session. `found` is the result of the lookup.
-    pub fn opened(&mut self, mount: u64, file: &FileDescription, found: Option<NodeId>) -> usize {
-        if self.session_at(mount, file.node.id).handles.is_empty() {
+    pub fn opened(&mut self, mount: u64, file: &OpenFacts, found: Option<NodeId>) -> usize {
+        if self.session_at(mount, file.node).handles.is_empty() {
             self.last_sessions
-                .insert((mount, file.node.id), self.sessions.len());
-            let (node, name, began) = (Some(file.node.id), file.name, file.began);
+                .insert((mount, file.node), self.sessions.len());
+            let (node, name, began) = (Some(file.node), file.name, file.began);
             self.sessions.push(WriteSession {
                 mount,
                 node,
@@ -180,17 +179,18 @@ impl Oracle {
                 ..WriteSession::default()
             });
         }
-        let session = self.session_at(mount, file.node.id);
+        let session = self.session_at(mount, file.node);
         session.handles.insert(file.handle);
         session.opens += 1;
         session.is_created |= found.is_none();
-        self.last_sessions[&(mount, file.node.id)]
+        self.last_sessions[&(mount, file.node)]
     }
 
     /// Returns the value for the bytes.
     pub fn wrote(
         &mut self,
-        (file, process): (&FileDescription, u64),
+        file: &OpenFacts,
+        process: u64,
         inode: InodeId,
         range: Range<u64>,
     ) -> u8 {
@@ -228,7 +228,7 @@ impl Oracle {
         value
     }
 
-    pub fn resized(&mut self, file: &FileDescription, size: u64) {
+    pub fn resized(&mut self, file: &OpenFacts, size: u64) {
         let at = self.tick();
         if size > 0 {
             return self.cuts.push((file.session, at, size));
@@ -245,18 +245,13 @@ impl Oracle {
     }
 
     /// Returns the time at which the call begins.
-    pub fn syncs(&mut self, file: &FileDescription) -> u64 {
+    pub fn syncs(&mut self, file: &OpenFacts) -> u64 {
         self.sessions[file.session].is_synced = true;
         self.tick()
     }
 
     /// Returns the time at which the call begins.
-    pub fn closes(
-        &mut self,
-        file: &FileDescription,
-        close: DescriptorClose,
-        is_unseen: bool,
-    ) -> u64 {
+    pub fn closes(&mut self, file: &OpenFacts, close: DescriptorClose, is_unseen: bool) -> u64 {
         let process = close.owner.0;
         let wrote = self.writes.values().any(|write| write.process == process);
         let session = &mut self.sessions[file.session];
@@ -274,7 +269,7 @@ impl Oracle {
     }
 
     /// The last descriptor of a handle is closed.
-    pub fn released(&mut self, file: &FileDescription) {
+    pub fn released(&mut self, file: &OpenFacts) {
         self.sessions[file.session].handles.remove(&file.handle);
         self.unlocks(file.handle);
     }
@@ -283,7 +278,8 @@ impl Oracle {
     pub fn acknowledge(
         &mut self,
         shard: &SimShard,
-        (file, process): (&FileDescription, Option<u64>),
+        file: &OpenFacts,
+        process: Option<u64>,
         began: u64,
         result: &SimResult<()>,
     ) {
@@ -317,12 +313,7 @@ impl Oracle {
         }
     }
 
-    pub fn locked(
-        &mut self,
-        (mount, inode): (u64, InodeId),
-        file: &FileDescription,
-        lock: HeldLock,
-    ) {
+    pub fn locked(&mut self, mount: u64, inode: InodeId, file: &OpenFacts, lock: HeldLock) {
         let is_unmoved = !self.plan.moves && self.moved == 0;
         let conflict = self.locks.iter().find(|(_, other, name, held)| {
             let is_same_file = *other == inode || (is_unmoved && *name == file.name);

@@ -3,7 +3,7 @@
 use eggs_proto::EditPolicy;
 use eggs_proto::shard::LockSpace;
 
-use crate::world::Dice;
+use crate::dice::Dice;
 
 /// A mistake that the simulated shell makes on purpose. Production code knows none of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -8,11 +8,12 @@ use std::task::{Context, Waker};
 use eggs_proto::{DRAFT_MS, LOCK_LEASE_MS};
 
 use crate::cluster::SimShard;
+use crate::dice::Dice;
 use crate::kernel::run_programs;
 use crate::mount::SimMount;
 use crate::oracle::{MountPromise, Oracle, Violation};
 use crate::plan::{PlantedBug, RunPlan};
-use crate::world::{Dice, SimTask, World};
+use crate::world::{SimTask, World};
 
 /// Whether a run describes what happens. That does not change it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -77,8 +77,8 @@ impl SimMount {
                 self.commit(file, None, change).await?
             }
             FileStep::ReplaceDraft(fate) => {
-                let new = (file.stored().stamp, self.content(file).await?);
-                self.replace(file, Some(fate), new, KeepOld::Sometimes)
+                let (base, bytes) = (file.stored().stamp, self.content(file).await?);
+                self.replace(file, Some(fate), base, bytes, KeepOld::Sometimes)
                     .await?
             }
             FileStep::Replace(_) if self.world.plan.plants(PlantedBug::EditMakesInode) => {
@@ -86,8 +86,8 @@ impl SimMount {
                 self.world.stat(self.id, made.await?).await?
             }
             FileStep::Replace(keep) => {
-                let new = (file.stored().stamp, self.content(file).await?);
-                self.replace(file, None, new, keep).await?
+                let (base, bytes) = (file.stored().stamp, self.content(file).await?);
+                self.replace(file, None, base, bytes, keep).await?
             }
             FileStep::Merge(stamp) => {
                 let current = StoredContent {
@@ -97,7 +97,7 @@ impl SimMount {
                 };
                 let below = self.world.fetch(self.id, current).await?;
                 let merged = lay_over(file.core.unshown(), &self.content(file).await?, &below);
-                self.replace(file, None, (stamp, merged), KeepOld::Always)
+                self.replace(file, None, stamp, merged, KeepOld::Always)
                     .await?
             }
             FileStep::FetchCurrent => {
@@ -252,7 +252,8 @@ impl SimMount {
         &self,
         file: &mut FileState,
         fate: Option<DraftFate>,
-        (base, bytes): (ContentStamp, Vec<u8>),
+        base: ContentStamp,
+        bytes: Vec<u8>,
         keep: KeepOld,
     ) -> SimResult<Attributes> {
         let is_omitted = self.world.plan.plants(PlantedBug::BaseOmitted);

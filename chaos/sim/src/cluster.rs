@@ -244,7 +244,7 @@ impl World {
         let body = encode(&command);
         let known = Known::Registry(command);
         let group = GroupId::REGISTRY;
-        self.propose(registry, group, (None, body), known, Waiter::Nobody);
+        self.propose(registry, group, None, body, known, Waiter::Nobody);
     }
 
     /// Servers that reach the registry leader sometimes fetch the map if its epoch has grown.

@@ -45,13 +45,13 @@ impl World {
             Fate::CommittedUnknown => {
                 self.coverage
                     .hit("log: committed after its leader was gone");
-                self.give_up((process, group), &batch);
+                self.give_up(process, group, &batch);
                 self.group(group).late_commits += 1;
                 self.commit(group, process, batch.proposals, false);
             }
             Fate::Lost => {
                 self.coverage.hit("log: lost with its leader");
-                self.give_up((process, group), &batch);
+                self.give_up(process, group, &batch);
             }
             Fate::Stalled => {
                 let event = Event::Commit {
@@ -96,7 +96,7 @@ impl World {
     }
 
     /// Tells waiting callers that the outcome is unknown.
-    fn give_up(&mut self, (process, group): (NodeId, GroupId), batch: &Batch) {
+    fn give_up(&mut self, process: NodeId, group: GroupId, batch: &Batch) {
         let alive = self
             .processes
             .get(&process)
@@ -110,7 +110,7 @@ impl World {
                 Waiter::Task(slot) => slot.fill(None),
                 Waiter::Caller(caller) => {
                     if let Some(shard) = group.shard() {
-                        self.change_ended((process, shard), *caller, ChangeFate::Unknown);
+                        self.change_ended(process, shard, *caller, ChangeFate::Unknown);
                     }
                     let error = CallError::NotLeader { leader: None };
                     let response = refuse(&proposal.known, error);
@@ -163,7 +163,7 @@ impl World {
             (Waiter::Nobody, _) => {}
             (Waiter::Task(slot), _) => slot.fill(Some(reply)),
             (Waiter::Caller(caller), Known::Shard { .. }) => {
-                self.answer_shard((process, group), *caller, &reply);
+                self.answer_shard(process, group, *caller, &reply);
             }
             (Waiter::Caller(caller), Known::Registry(_)) => {
                 let reply: CallResult<RegistryReply> = match decode(&reply) {
@@ -181,7 +181,8 @@ impl World {
     /// Signs the reply of a shard, and sends it.
     pub(crate) fn answer_shard(
         &mut self,
-        (process, group): (NodeId, GroupId),
+        process: NodeId,
+        group: GroupId,
         caller: Caller,
         reply: &[u8],
     ) {
@@ -201,7 +202,7 @@ impl World {
         });
         let answer = finished.map_err(CallError::Refused);
         if let Some(shard) = group.shard() {
-            self.change_ended((process, shard), caller, ChangeFate::of(&answer));
+            self.change_ended(process, shard, caller, ChangeFate::of(&answer));
         }
         self.respond(process, caller, Response::Shard(answer));
     }
@@ -245,7 +246,8 @@ impl World {
     pub(crate) fn disk_done(
         &mut self,
         service: BlockServiceId,
-        (node, incarnation): (NodeId, u64),
+        node: NodeId,
+        incarnation: u64,
         caller: Caller,
         request: &eggs_proto::block::BlockRequest,
     ) {

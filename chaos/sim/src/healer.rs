@@ -85,7 +85,7 @@ impl HealCluster for SimulatedHealer {
     ) -> Result<Healed, ClientError> {
         let mut random = Random::new(self.0.sim.with(|world| world.random.word()));
         let deadline_us = self.0.deadline(PATIENCE_S);
-        let healed = heal_extent(&self.0, (file, extent), indexes, deadline_us, &mut random);
+        let healed = heal_extent(&self.0, file, extent, indexes, deadline_us, &mut random);
         healed.await.map_err(error)
     }
 }
@@ -93,7 +93,8 @@ impl HealCluster for SimulatedHealer {
 /// Restores blocks of an extent. Some writes fail, and some healers die before the end.
 pub(crate) async fn heal_extent(
     client: &Client,
-    (file, extent): (InodeId, &Extent),
+    file: InodeId,
+    extent: &Extent,
     indexes: &[u8],
     deadline_us: u64,
     random: &mut Random,

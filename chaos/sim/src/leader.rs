@@ -5,9 +5,7 @@ use std::time::{Duration, Instant};
 
 use eggs_machine::{Fault, MemoryStore};
 use eggs_proto::hello::PeerRole;
-use eggs_proto::shard::{
-    LeaseRequest, QueryRoute, ShardCall, ShardChange, ShardReply, ShardRequest,
-};
+use eggs_proto::shard::{LeaseRequest, QueryRoute, ShardChange, ShardReply, ShardRequest};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, ShardId};
 use eggs_proto::{Time, encode};
 use eggs_shard::ShardCommand;
@@ -18,36 +16,8 @@ use eggs_shard::leader::{
 
 use crate::group::{Known, Waiter};
 use crate::message::Response;
-use crate::process::Caller;
+use crate::process::{ArrivedRequest, Caller, LeaderMemory, WaitingRequest};
 use crate::world::{Event, World};
-
-/// What a process remembers as the leader of one shard.
-#[derive(Debug)]
-pub struct LeaderMemory {
-    rules: ShardLeader,
-    waiting: BTreeMap<RequestTicket, WaitingRequest>,
-    /// Changes on their way through the log, the oldest first.
-    proposed: Vec<(Caller, PendingRequest)>,
-}
-
-#[derive(Debug)]
-struct WaitingRequest {
-    arrived: ArrivedRequest,
-    pending: PendingRequest,
-    /// When its timer ends.
-    until_us: u64,
-}
-
-/// A request that has reached a process that believes to lead its shard.
-#[derive(Debug)]
-pub(crate) struct ArrivedRequest {
-    pub caller: Caller,
-    pub to: NodeId,
-    pub call: ShardCall,
-    pub origin: PeerRole,
-    pub at_us: u64,
-    pub deadline_us: u64,
-}
 
 impl World {
     /// Takes a request to a shard. Followers are not asked in the simulation.
@@ -76,7 +46,7 @@ impl World {
             ShardRequest::Query { query, .. } => {
                 let answer = self.shard_query(to, shard, query, arrived.origin)?;
                 let (origin, reply) = (arrived.origin, answer.as_ref().ok());
-                let pending = self.decide_as_leader((to, shard), |_, _, store| {
+                let pending = self.decide_as_leader(to, shard, |_, _, store| {
                     PendingRequest::query(
                         view(shard, store),
                         QuerySender::Peer(origin),
@@ -90,7 +60,7 @@ impl World {
                 self.watch_recalled(arrived, query);
                 return Ok(Ok(answer?));
             }
-            ShardRequest::Lease(wanted) => return self.lease((to, shard), wanted).map(Ok),
+            ShardRequest::Lease(wanted) => return self.lease(to, shard, wanted).map(Ok),
             ShardRequest::AwaitRecall(poll) => {
                 self.require_majority(to, shard)?;
                 let timeout = Duration::from_micros(arrived.deadline_us - self.now_us);
@@ -102,7 +72,7 @@ impl World {
         };
         let elected_us = self.group(GroupId::of_shard(shard)).elected_us;
         let since = self.origin + Duration::from_micros(elected_us);
-        let pending = self.decide_as_leader((to, shard), |_, _, store| {
+        let pending = self.decide_as_leader(to, shard, |_, _, store| {
             PendingRequest::change(view(shard, store), since, client, change)
         });
         pending.map(Err)
@@ -128,14 +98,14 @@ impl World {
         } else {
             return self.step(waiting.arrived, waiting.pending, waiting.until_us);
         };
-        self.finish((node, shard), waiting.pending, Fate::Dropped);
+        self.finish(node, shard, waiting.pending, Fate::Dropped);
         self.respond(node, waiting.arrived.caller, Response::Shard(Err(error)));
     }
 
     /// `timer_us` is when the timer of the request ends, if it has one.
     fn step(&mut self, arrived: ArrivedRequest, mut pending: PendingRequest, timer_us: u64) {
-        let at @ (to, shard) = (arrived.to, arrived.call.shard);
-        let step = self.decide_as_leader(at, |leader, now, store| {
+        let (to, shard) = (arrived.to, arrived.call.shard);
+        let step = self.decide_as_leader(to, shard, |leader, now, store| {
             leader.rules.step(now, store, &mut pending)
         });
         let answer = match (step, &arrived.call.request) {
@@ -152,7 +122,7 @@ impl World {
                     pending,
                     until_us,
                 };
-                if let Some(leader) = self.leader_memory(at) {
+                if let Some(leader) = self.leader_memory(to, shard) {
                     leader.waiting.insert(ticket, waiting);
                 }
                 return;
@@ -167,14 +137,14 @@ impl World {
             (Ok(LeaderStep::Serve), ShardRequest::Change { id, change, .. }) => {
                 match self.command(to, shard, change, arrived.origin) {
                     Ok(body) => {
-                        if let Some(leader) = self.leader_memory(at) {
+                        if let Some(leader) = self.leader_memory(to, shard) {
                             leader.proposed.push((arrived.caller, pending));
                         }
                         let (change, origin) = (change.clone(), arrived.origin);
                         let known = Known::Shard { change, origin };
                         let (group, waiter) =
                             (GroupId::of_shard(shard), Waiter::Caller(arrived.caller));
-                        return self.propose(to, group, (Some(*id), body), known, waiter);
+                        return self.propose(to, group, Some(*id), body, known, waiter);
                     }
                     Err(error) => Err(error),
                 }
@@ -184,36 +154,40 @@ impl World {
             }
             (Err(error), _) => Err(error),
         };
-        self.finish(at, pending, Fate::Dropped);
+        self.finish(to, shard, pending, Fate::Dropped);
         self.respond(to, arrived.caller, Response::Shard(answer));
     }
 
     /// Tells the leader the outcome of a proposed change.
-    pub(crate) fn change_ended(&mut self, at: (NodeId, ShardId), caller: Caller, fate: Fate) {
-        let pending = self.leader_memory(at).and_then(|leader| {
+    pub(crate) fn change_ended(&mut self, to: NodeId, shard: ShardId, caller: Caller, fate: Fate) {
+        let pending = self.leader_memory(to, shard).and_then(|leader| {
             let index = leader.proposed.iter().position(|(of, _)| *of == caller)?;
             Some(leader.proposed.remove(index).1)
         });
         if let Some(pending) = pending {
-            self.finish(at, pending, fate);
+            self.finish(to, shard, pending, fate);
         }
     }
 
-    fn finish(&mut self, at: (NodeId, ShardId), pending: PendingRequest, fate: Fate) {
-        let _cannot_fail = self.decide_as_leader(at, |leader, now, _| {
+    fn finish(&mut self, to: NodeId, shard: ShardId, pending: PendingRequest, fate: Fate) {
+        let _cannot_fail = self.decide_as_leader(to, shard, |leader, now, _| {
             leader.rules.finish(now, pending, fate);
             Ok(())
         });
     }
 
-    fn lease(&mut self, at: (NodeId, ShardId), wanted: &LeaseRequest) -> CallResult<ShardReply> {
-        let (to, shard) = at;
+    fn lease(
+        &mut self,
+        to: NodeId,
+        shard: ShardId,
+        wanted: &LeaseRequest,
+    ) -> CallResult<ShardReply> {
         self.require_majority(to, shard)?;
         let until_us = self.now_us + LEASE_MAX.as_micros() as u64;
         let group = self.group(GroupId::of_shard(shard));
         group.leader_lease = (group.term, until_us);
         let epoch = (group.term, group.late_commits);
-        let reply = self.decide_as_leader(at, |leader, now, store| {
+        let reply = self.decide_as_leader(to, shard, |leader, now, store| {
             let until = now + LEASE_MAX;
             let reign = Reign { epoch, until };
             let reply = leader.rules.grant(now, view(shard, store), reign, wanted)?;
@@ -232,7 +206,8 @@ impl World {
             self.propose(
                 to,
                 GroupId::of_shard(shard),
-                (None, body),
+                None,
+                body,
                 known,
                 Waiter::Nobody,
             );
@@ -240,7 +215,7 @@ impl World {
         Ok(reply?)
     }
 
-    fn leader_memory(&mut self, (node, shard): (NodeId, ShardId)) -> Option<&mut LeaderMemory> {
+    fn leader_memory(&mut self, node: NodeId, shard: ShardId) -> Option<&mut LeaderMemory> {
         self.processes
             .get_mut(&node)?
             .memory
@@ -251,7 +226,8 @@ impl World {
     /// Lets a leader decide with the state that it knows. Resumes the requests that it wakes.
     fn decide_as_leader<T>(
         &mut self,
-        (node, shard): (NodeId, ShardId),
+        node: NodeId,
+        shard: ShardId,
         decide: impl FnOnce(&mut LeaderMemory, Instant, &MemoryStore) -> Result<T, Fault>,
     ) -> CallResult<T> {
         let process = self.processes.get_mut(&node).ok_or(CallError::NotHosted)?;

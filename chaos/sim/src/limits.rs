@@ -11,7 +11,7 @@ use eggs_proto::shard::{ShardChange, ShardQuery, ShardReply};
 use eggs_proto::{CallError, CallResult, GroupId, NodeId, Refusal, ShardId};
 
 use crate::coverage::label;
-use crate::leader::ArrivedRequest;
+use crate::process::ArrivedRequest;
 use crate::world::World;
 
 impl World {
@@ -36,7 +36,7 @@ impl World {
                 }
                 Err(AccessStop::Ask(query)) => {
                     let answer = self.ask_at_once(&query);
-                    check.note(&mut view, (query, answer), Duration::ZERO);
+                    check.note(&mut view, query, answer, Duration::ZERO);
                 }
                 Err(AccessStop::Refuse(refusal)) => {
                     let (kind, why) = (request.kind(), label(&refusal));
@@ -65,11 +65,11 @@ impl World {
                 Ok(verdict) => break verdict,
                 Err(query) => {
                     let answer = self.ask_at_once(&query);
-                    check.note(&mut view, (query, answer), Duration::ZERO);
+                    check.note(&mut view, query, answer, Duration::ZERO);
                 }
             }
         };
-        self.watch_quotas(&map.quotas, change, (dir, verdict));
+        self.watch_quotas(&map.quotas, change, dir, verdict);
         (verdict == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded)
     }
 

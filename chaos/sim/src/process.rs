@@ -7,12 +7,14 @@ use std::sync::Arc;
 use eggs_cdc::DrivenTransactions;
 use eggs_machine::SteadyClock;
 use eggs_proto::clock::{HostClocks, KeptDate};
+use eggs_proto::hello::PeerRole;
 use eggs_proto::registry::Heartbeat;
+use eggs_proto::shard::ShardCall;
 use eggs_proto::{
     BlockServiceId, ClusterMap, GroupId, NodeId, RequestId, ServiceKey, ShardId, Time,
 };
+use eggs_shard::leader::{PendingRequest, RequestTicket, ShardLeader};
 
-use crate::leader::LeaderMemory;
 use crate::tasks::Slot;
 
 /// A caller that waits for a response.
@@ -73,6 +75,34 @@ pub struct Memory {
     pub heard: BTreeMap<NodeId, Heartbeat>,
     /// Term and true time of its last observation.
     pub observed: Option<(u64, u64)>,
+}
+
+/// What a process remembers as the leader of one shard.
+#[derive(Debug)]
+pub(crate) struct LeaderMemory {
+    pub rules: ShardLeader,
+    pub waiting: BTreeMap<RequestTicket, WaitingRequest>,
+    /// Changes on their way through the log, the oldest first.
+    pub proposed: Vec<(Caller, PendingRequest)>,
+}
+
+#[derive(Debug)]
+pub(crate) struct WaitingRequest {
+    pub arrived: ArrivedRequest,
+    pub pending: PendingRequest,
+    /// When its timer ends.
+    pub until_us: u64,
+}
+
+/// A request that has reached a process that believes to lead its shard.
+#[derive(Debug)]
+pub(crate) struct ArrivedRequest {
+    pub caller: Caller,
+    pub to: NodeId,
+    pub call: ShardCall,
+    pub origin: PeerRole,
+    pub at_us: u64,
+    pub deadline_us: u64,
 }
 
 impl Process {

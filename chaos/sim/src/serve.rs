@@ -15,9 +15,8 @@ use eggs_shard::{PrepareContext, QueryContext, ShardCommand};
 
 use crate::coverage::label;
 use crate::group::{Known, Proposal, Waiter};
-use crate::leader::ArrivedRequest;
 use crate::message::{Request, Response};
-use crate::process::Caller;
+use crate::process::{ArrivedRequest, Caller};
 use crate::world::{Event, World};
 
 impl World {
@@ -183,12 +182,13 @@ impl World {
         &mut self,
         to: NodeId,
         group: GroupId,
-        (request, body): (Option<RequestId>, Vec<u8>),
+        request: Option<RequestId>,
+        body: Vec<u8>,
         known: Known,
         caller: Caller,
     ) {
         let waiter = Waiter::Caller(caller);
-        self.propose(to, group, (request, body), known, waiter);
+        self.propose(to, group, request, body, known, waiter);
     }
 
     /// Proposes a command with the proposer's clock.
@@ -196,7 +196,8 @@ impl World {
         &mut self,
         to: NodeId,
         group: GroupId,
-        (request, body): (Option<RequestId>, Vec<u8>),
+        request: Option<RequestId>,
+        body: Vec<u8>,
         known: Known,
         waiter: Waiter,
     ) {
@@ -235,7 +236,7 @@ impl World {
         if let (Waiter::Caller(caller), Known::Shard { .. }) = (&proposal.waiter, &proposal.known)
             && let Ok(reply) = self.group(group).foresee(&proposal.command)
         {
-            self.answer_shard((to, group), *caller, &reply);
+            self.answer_shard(to, group, *caller, &reply);
         }
     }
 
@@ -265,7 +266,7 @@ impl World {
                 let command = CdcCommand::Begin { id, operation };
                 let body = command.encode();
                 let known = Known::Cdc(command);
-                self.propose_request(to, GroupId::CDC, (None, body), known, caller);
+                self.propose_request(to, GroupId::CDC, None, body, known, caller);
             }
         }
     }
@@ -281,7 +282,8 @@ impl World {
                     return self.propose_request(
                         to,
                         GroupId::REGISTRY,
-                        (call.id, body),
+                        call.id,
+                        body,
                         known,
                         caller,
                     );

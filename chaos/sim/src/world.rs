@@ -351,7 +351,7 @@ impl World {
                 incarnation,
                 caller,
                 request,
-            } => self.disk_done(service, (node, incarnation), caller, &request),
+            } => self.disk_done(service, node, incarnation, caller, &request),
             Event::Elections => self.elections(),
             Event::Observations => self.observations(),
             Event::ClockSurveys => self.survey_clocks(),

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use eggs_proto::cdc::CdcRequest;
 use eggs_proto::shard::ShardCall;
 use eggs_proto::{
     CallError, CallResult, ClusterMap, GroupId, MessageKind, NodeId, Refusal, decode, encode,
@@ -46,8 +47,10 @@ pub enum ReplicaChoice {
 impl GroupCall {
     /// A request to the leader of a group. Each attempt waits for `attempt`.
     pub fn to_leader(
-        (group, kind): (GroupId, MessageKind),
-        (name, message): (&'static str, &impl Serialize),
+        group: GroupId,
+        kind: MessageKind,
+        name: &'static str,
+        message: &impl Serialize,
         attempt: Duration,
     ) -> Self {
         Self {
@@ -60,11 +63,22 @@ impl GroupCall {
         }
     }
 
+    /// A request to the leader of the CDC.
+    pub fn to_cdc(request: &CdcRequest, attempt: Duration) -> Self {
+        let name = request.kind();
+        Self::to_leader(GroupId::CDC, MessageKind::Cdc, name, request, attempt)
+    }
+
     /// A request to the leader of a shard.
     pub fn to_shard(call: &ShardCall, attempt: Duration) -> Self {
         let group = GroupId::of_shard(call.shard);
-        let message = (call.request.kind(), call);
-        Self::to_leader((group, MessageKind::Shard), message, attempt)
+        Self::to_leader(
+            group,
+            MessageKind::Shard,
+            call.request.kind(),
+            call,
+            attempt,
+        )
     }
 
     fn what(&self) -> String {

@@ -287,7 +287,7 @@ impl ClusterClient {
             match self.keys(&missing, timeout).await {
                 Ok(keys) if keys.is_empty() => {}
                 Ok(keys) => cache.add_keys(&keys),
-                Err(error) => tracing::warn!(%error, "keys of block services are missing"),
+                Err(error) => tracing::warn!(%error, "cannot fetch the keys of block services"),
             }
         }
         if let Some(map) = newer {

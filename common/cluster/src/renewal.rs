@@ -95,8 +95,13 @@ impl ClusterClient {
             attempt: rand::random(),
             public_keys: keys.iter().map(|key| key.public.clone()).collect(),
         };
-        let to = (GroupId::REGISTRY, MessageKind::Authority);
-        let call = crate::GroupCall::to_leader(to, ("Join", &request), ATTEMPT);
+        let call = crate::GroupCall::to_leader(
+            GroupId::REGISTRY,
+            MessageKind::Authority,
+            "Join",
+            &request,
+            ATTEMPT,
+        );
         certify_keys(
             keys,
             self.call_group(&call, crate::Deadline::after(timeout))

@@ -144,10 +144,10 @@ impl Join {
             Some(_) if is_moving => return None,
             None if is_moving => {}
             Some(PresentInode::Linked { owners, links, .. }) => {
-                self.check_file(inode, (owners, links), claims);
+                self.check_file(inode, owners, links, claims);
             }
             Some(PresentInode::CrossLinked { owners, away, .. }) => {
-                self.check_cross_linked(inode, (owners, away), claims);
+                self.check_cross_linked(inode, owners, away, claims);
             }
             Some(PresentInode::Removed { .. }) => self.check_removed(inode, claims),
             None => self.check_claims_of_nothing(inode, facts),
@@ -187,7 +187,7 @@ impl Join {
             .push(finding.repaired_by(RepairStep::Unbar { dir, transaction }));
     }
 
-    fn check_file(&mut self, inode: InodeId, (owners, links): (u32, u32), claims: &[Claim]) {
+    fn check_file(&mut self, inode: InodeId, owners: u32, links: u32, claims: &[Claim]) {
         let owned: Vec<&Claim> = claims.iter().filter(|claim| claim.owned).collect();
         let (code, repairs) = match owned.len() {
             0 => (
@@ -210,7 +210,7 @@ impl Join {
             1 if links == 1 => return,
             count if count == 1 || are_together(&owned) => {
                 if count != links as usize {
-                    let finding = miscounted(inode, (owners, links), &owned);
+                    let finding = miscounted(inode, owners, links, &owned);
                     self.findings.push(finding);
                 }
                 return;
@@ -226,7 +226,7 @@ impl Join {
     }
 
     /// Checks a file with names in several directories. Each of them holds it.
-    fn check_cross_linked(&mut self, inode: InodeId, (owners, away): (u32, u32), claims: &[Claim]) {
+    fn check_cross_linked(&mut self, inode: InodeId, owners: u32, away: u32, claims: &[Claim]) {
         if claims.iter().any(|claim| claim.collecting) {
             return;
         }

@@ -83,7 +83,7 @@ fn check_owners(shard: ShardId, facts: &InodeFacts, findings: &mut Vec<Finding>)
     let owned: Vec<_> = facts.claims.iter().filter(|claim| claim.owned).collect();
     let locked = owned.iter().any(|claim| claim.lock.is_some());
     if owned.len() != owners as usize && inode.shard() == shard {
-        findings.push(miscounted(inode, (owners, links), &owned));
+        findings.push(miscounted(inode, owners, links, &owned));
     }
     let one = owned.len() == 1 && links == 1;
     !locked && owned.len() == owners as usize && (one || are_links(&owned, links))
@@ -123,7 +123,7 @@ fn are_links(owned: &[&Claim], links: u32) -> bool {
     owned.len() == links as usize && are_together(owned)
 }
 
-pub(crate) fn miscounted(file: InodeId, (owners, links): (u32, u32), owned: &[&Claim]) -> Finding {
+pub(crate) fn miscounted(file: InodeId, owners: u32, links: u32, owned: &[&Claim]) -> Finding {
     let found = owned.len();
     let detail =
         format!("{owners} owners on its shard and {links} names are recorded, {found} found");

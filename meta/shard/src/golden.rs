@@ -9,9 +9,10 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     AddHole, AddName, AdvanceTime, BeginCollect, CreateSymlink, DetachDirectory, DirectoryOutcome,
-    JobProgress, KeepOld, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, ReleaseAction,
-    ReleaseDentry, RenameDentry, Replace, ReportTrees, ReserveName, ScrapTransient, SetLocks,
-    SetPolicy, SetXattr, SettleDirectory, ShardChange, ShardReply, ShareExtents, UnlinkFile,
+    JobProgress, KeepOld, LockDentry, LockKind, LockPurpose, LockRange, LockSpace, NewTransient,
+    ReleaseAction, ReleaseDentry, RenameDentry, Replace, ReportTrees, ReserveName, ScrapTransient,
+    SetLocks, SetPolicy, SetXattr, SettleDirectory, ShardChange, ShardReply, ShareExtents,
+    UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -52,7 +53,7 @@ fn everything() -> Bench {
 fn files(bench: &mut Bench) {
     let small = bench.create_file("small");
     let big = bench.create_big_file("big");
-    let (file, cookie) = bench.create_transient();
+    let NewTransient { file, cookie } = bench.create_transient();
     let share = ShardChange::ShareExtents(ShareExtents {
         file,
         cookie,
@@ -64,8 +65,8 @@ fn files(bench: &mut Bench) {
         end: 4096,
     });
     bench.change(share).unwrap();
-    bench.link((file, cookie), "cut").unwrap();
-    let (file, cookie) = bench.create_transient();
+    bench.link(NewTransient { file, cookie }, "cut").unwrap();
+    let NewTransient { file, cookie } = bench.create_transient();
     let (offset, size) = (0, 1 << 20);
     let hole = AddHole {
         file,
@@ -74,11 +75,13 @@ fn files(bench: &mut Bench) {
         size,
     };
     bench.change(hole).unwrap();
-    bench.add_inline((file, cookie), size).unwrap();
-    bench.link((file, cookie), "sparse").unwrap();
+    bench
+        .add_inline(NewTransient { file, cookie }, size)
+        .unwrap();
+    bench.link(NewTransient { file, cookie }, "sparse").unwrap();
     for given_up in [false, true] {
-        let (file, cookie) = bench.create_transient();
-        bench.add_extent((file, cookie), 0).unwrap();
+        let NewTransient { file, cookie } = bench.create_transient();
+        bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
         if given_up {
             bench.change(ScrapTransient { file, cookie }).unwrap();
             bench.destroy(file).unwrap(); // its blocks are garbage
@@ -132,7 +135,7 @@ fn files(bench: &mut Bench) {
         over: None,
     };
     bench.change(add_name).unwrap();
-    let (file, cookie) = bench.create_transient();
+    let NewTransient { file, cookie } = bench.create_transient();
     let reserve = ReserveName {
         file,
         cookie,

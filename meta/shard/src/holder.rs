@@ -72,7 +72,7 @@ fn holder(file: &FileRecord, cookie: Option<Cookie>) -> InodeHolder {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{RenameDentry, Replace, UndeleteFile, UnlinkFile};
+    use eggs_proto::shard::{NewTransient, RenameDentry, Replace, UndeleteFile, UnlinkFile};
 
     use super::*;
     use crate::testing::{Bench, ROOT, name};
@@ -121,7 +121,7 @@ mod tests {
     #[test]
     fn a_file_that_is_being_written_belongs_to_the_client_with_the_cookie() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         assert_eq!(held(&bench, file, Some(cookie)), InodeHolder::Writer);
         let forged = Cookie(cookie.0 ^ 1);
         assert_eq!(held(&bench, file, Some(forged)), InodeHolder::Unknown);

@@ -39,7 +39,8 @@ impl ShardCommand {
     pub fn on_behalf_of(
         mut self,
         client: u64,
-        (shard, store): (ShardId, &dyn StoreRead),
+        shard: ShardId,
+        store: &dyn StoreRead,
     ) -> Result<Self, Fault> {
         let loan = excluded_by(&self.change).map(|dir| StateReader::new(shard, store).loan(dir));
         if (loan.transpose()?.flatten()).is_some_and(|loan| loan.holder == client) {

@@ -56,7 +56,7 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
                 cookie: *cookie,
                 now: context.now,
             };
-            queries::extents::answer(read, (*file, *version), *offset, *limit, right)
+            queries::extents::answer(read, *file, *version, *offset, *limit, right)
         }
         Q::Directory { dir } => queries::directory::answer(read, *dir),
         Q::Snapshots { dir, after, limit } => {
@@ -93,7 +93,7 @@ fn answer(read: StateReader<'_>, context: &QueryContext<'_>, query: &Q) -> OpRep
             file,
             client,
             wanted,
-        } => queries::test_lock::answer(read, (*file, *client), *wanted, context.now),
+        } => queries::test_lock::answer(read, *file, *client, *wanted, context.now),
         Q::Owners { file } => queries::owners::answer(read, *file),
         Q::Usage => queries::usage::answer(read, context.now),
     }

@@ -203,7 +203,7 @@ impl StateReader<'_> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::Refusal;
-    use eggs_proto::shard::{CreateFile, Publish, UndeleteFile};
+    use eggs_proto::shard::{CreateFile, NewTransient, Publish, UndeleteFile};
     use eggs_proto::shard::{ShardReply, UnlinkFile};
 
     use super::*;
@@ -281,8 +281,8 @@ mod tests {
     #[test]
     fn a_written_file_is_charged_when_it_becomes_visible() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
-        bench.add_extent((file, cookie), 0).unwrap();
+        let NewTransient { file, cookie } = bench.create_transient();
+        bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
         let publish = |dir, content| {
             C::Publish(Publish {
                 file,
@@ -300,7 +300,7 @@ mod tests {
         let proofs = LastContent::Proofs(Vec::new());
         let size = u128::from(crate::testing::EXTENT_SIZE);
         assert_eq!(charge(&bench, &publish(ROOT, proofs)), Some((size, 1)));
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         let C::Publish(publish) = publish(ROOT, LastContent::Inline(vec![1; 5])) else {
             unreachable!()
         };

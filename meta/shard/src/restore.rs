@@ -7,17 +7,14 @@
 //! and each watched file reports again, and each directory asks again for its files on other
 //! shards.
 
-use std::ops::ControlFlow;
-
 use eggs_machine::{
-    Fault, IdSpace, PutRow, RestoredRow, Scan, ScanDirection, Store, StoreRead, Table, from_bytes,
-    skipped_id, to_bytes,
+    Fault, IdSpace, PutRow, RestoredRow, Store, StoreRead, from_bytes, skipped_id, to_bytes,
 };
 use eggs_proto::{InodeId, ShardId, Time};
 
 use crate::keys;
 use crate::records::InodeRecord;
-use crate::state::{StateReader, TreeChild, TreeDirty, has_reports};
+use crate::state::{KeyRange, StateReader, TreeChild, TreeDirty, has_reports};
 
 /// Skips the numbers of inodes and blocks that a lost state may have used. A shard that was never
 /// changed needs that, too.
@@ -38,36 +35,17 @@ pub(crate) fn is_empty(store: &dyn StoreRead) -> Result<bool, Fault> {
         keys::TRANSIENTS,
         keys::GARBAGE,
     ];
-    let mut found = false;
     for table in tables {
-        each_key(store, table, &mut |_| found = true)?;
+        if !KeyRange::all(table)
+            .read(store, 1, |_, _| Ok(()))?
+            .is_empty()
+        {
+            return Ok(false);
+        }
     }
     let root = keys::inode(InodeId::ROOT);
-    each_key(store, keys::INODES, &mut |key| found |= key != &root[..])?;
-    Ok(!found)
-}
-
-/// Visits the first two keys of a table: enough to find one besides root.
-fn each_key(
-    store: &dyn StoreRead,
-    table: Table,
-    visit: &mut dyn FnMut(&[u8]),
-) -> Result<(), Fault> {
-    let mut seen = 0;
-    let scan = Scan {
-        table,
-        from: &[],
-        until: None,
-        direction: ScanDirection::Forward,
-    };
-    store.scan(scan, &mut |key, _| {
-        visit(key);
-        seen += 1;
-        match seen {
-            2 => ControlFlow::Break(()),
-            _ => ControlFlow::Continue(()),
-        }
-    })
+    let are_root = KeyRange::all(keys::INODES).read(store, 2, |key, _| Ok(key == root))?;
+    Ok(!are_root.contains(&false))
 }
 
 /// Restores one row.

@@ -20,7 +20,8 @@ const FILE_BYTES: usize = 100_000;
 fn follow_paused(
     cluster: &mut HandCluster,
     heading: &str,
-    (after, by_hand): (usize, impl Fn(&mut HandCluster) -> Result<()>),
+    after: usize,
+    by_hand: impl Fn(&mut HandCluster) -> Result<()>,
 ) -> Result<()> {
     let commands = PAGE.section(heading)?.commands();
     cluster.run("eggscli gc pause repair")?.ok()?;
@@ -63,7 +64,7 @@ fn swap_disks(cluster: &mut HandCluster) -> Result<()> {
         }
         Ok(())
     };
-    follow_paused(cluster, "Move disks to another host", (1, swap))?;
+    follow_paused(cluster, "Move disks to another host", 1, swap)?;
     let log = cluster.log("gc0");
     ensure!(log.contains("healed blocks"), "no extent was crowded");
     check_without(cluster, "blocks0", &["/old"])?;
@@ -93,7 +94,7 @@ fn reset_disks(cluster: &mut HandCluster) -> Result<()> {
         cluster.kill(&["blocks2"]);
         cluster.run(&reset)?.ok().map(drop)
     };
-    follow_paused(cluster, "Return a disk from a snapshot", (0, reset))?;
+    follow_paused(cluster, "Return a disk from a snapshot", 0, reset)?;
     check_without(cluster, "blocks0", &["/old", "/new"])
 }
 
@@ -107,7 +108,7 @@ fn unmount_disk(cluster: &mut HandCluster) -> Result<()> {
         fs::remove_dir(&place).context("the bare mount point has to stay empty")?;
         Ok(fs::rename(&away, &place)?)
     };
-    follow_paused(cluster, "Bring back a missing disk", (1, mount))?;
+    follow_paused(cluster, "Bring back a missing disk", 1, mount)?;
     cluster.check_files("/meanwhile")
 }
 

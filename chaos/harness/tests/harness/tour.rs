@@ -448,14 +448,16 @@ fn trees(cluster: &TestCluster) -> Result<()> {
     let refused = cluster.cli(&["get", "-r", "/copied", &paths.1])?;
     assert_eq!(refused.status.code(), Some(3), "{refused:?}");
     assert!(!scratch.join("large").exists(), "written through a symlink");
-    exact_copies(cluster, (&there, &paths.0), (&back, &paths.1))
+    exact_copies(cluster, &there, &paths.0, &back, &paths.1)
 }
 
 /// `--delete` removes what the source lacks, also where a file has become a directory.
 fn exact_copies(
     cluster: &TestCluster,
-    (there, local): (&Path, &str),
-    (back, returned): (&Path, &str),
+    there: &Path,
+    local: &str,
+    back: &Path,
+    returned: &str,
 ) -> Result<()> {
     fs::remove_file(there.join("one/7"))?;
     fs::create_dir(there.join("one/7"))?;

@@ -14,10 +14,10 @@ use crate::operation::Operation;
 use eggs_model::{Entry, File, Model, Piece};
 use eggs_proto::shard::{
     AddName, BeginCollect, CollectSnapshot, CreateFile, CreateSymlink, DirectoryOutcome,
-    ErasedBlock, GarbageErased, LastContent, LockVersion, MarkerKind, NewDentry, PlacedBlock,
-    Publish, PublishTarget, RemoveDirectory, RenameDentry, Replace, ReserveFiles, RestoreDentry,
-    ReviveDirectory, ScrapTransient, SettleDirectory, ShardChange as C, ShardReply, Snapshot,
-    UndeleteFile, UnlinkFile,
+    ErasedBlock, GarbageErased, LastContent, LockVersion, MarkerKind, NewDentry, NewTransient,
+    PlacedBlock, Publish, PublishTarget, RemoveDirectory, RenameDentry, Replace, ReserveFiles,
+    RestoreDentry, ReviveDirectory, ScrapTransient, SettleDirectory, ShardChange as C, ShardReply,
+    Snapshot, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::{
     BlockId, Cookie, InodeId, InodeKind, Name, NewAttributes, Refusal, Scheme, Statement,
@@ -105,12 +105,18 @@ impl Run {
     }
 
     /// Any file that was ever started.
-    fn file(&self, index: usize) -> (InodeId, Cookie) {
+    fn file(&self, index: usize) -> NewTransient {
         let missing = missing_file();
         let recent: Vec<_> = self.cookies.iter().rev().take(4).collect();
         match recent.get(index % recent.len().max(1)) {
-            Some((file, cookie)) => (**file, **cookie),
-            None => (missing, Cookie(0)),
+            Some((file, cookie)) => NewTransient {
+                file: **file,
+                cookie: **cookie,
+            },
+            None => NewTransient {
+                file: missing,
+                cookie: Cookie(0),
+            },
         }
     }
 
@@ -455,8 +461,8 @@ impl Run {
     /// Removes, collects and erases everything; nothing may be left.
     pub fn delete_everything(&mut self) {
         self.settle_totals();
-        while let Some((file, cookie)) = self.any_transient() {
-            let (real, expected) = self.scrap((file, cookie));
+        while let Some(NewTransient { file, cookie }) = self.any_transient() {
+            let (real, expected) = self.scrap(NewTransient { file, cookie });
             assert_eq!((real, expected), (Ok(()), Ok(())));
         }
         self.cluster.now = self.cluster.now.plus_ms(eggs_proto::TRANSIENT_MS);
@@ -498,13 +504,16 @@ impl Run {
         assert_eq!(usage.garbage_blocks, 0);
     }
 
-    fn any_transient(&self) -> Option<(InodeId, Cookie)> {
+    fn any_transient(&self) -> Option<NewTransient> {
         let transient = |(id, file): (&InodeId, &File)| match file {
             File::Transient { .. } => Some(*id),
             File::Linked(_) | File::Symlink(_) => None,
         };
         let file = self.model.files.iter().find_map(transient)?;
-        Some((file, self.cookies[&file]))
+        Some(NewTransient {
+            file,
+            cookie: self.cookies[&file],
+        })
     }
 
     /// Removes one name, if one can be removed.

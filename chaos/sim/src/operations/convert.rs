@@ -33,7 +33,7 @@ impl Act {
             return Ok(());
         };
         let (shard, size) = (file.shard(), extent.size);
-        let (scratch, cookie) = self.store_extent(&place, (shard, size), random).await?;
+        let (scratch, cookie) = self.store_extent(&place, shard, size, random).await?;
         let checksums = blocks.iter().map(|block| block.checksum).collect();
         let source = Part::Blocks { size, checksums };
         (self.client.sim).with(|world| world.oracle.encodes.insert(scratch, source));
@@ -41,7 +41,7 @@ impl Act {
             0 => return Ok(()), // the collector is gone: the transient file expires
             1 | 2 => {
                 // Chance alone hardly gives a file other bytes in an extent of the same size.
-                let (new, cookie) = self.store_extent(&place, (shard, size), random).await?;
+                let (new, cookie) = self.store_extent(&place, shard, size, random).await?;
                 let change = ContentChange::Replace {
                     base: None,
                     content: NewContent {

@@ -139,10 +139,11 @@ impl Act {
     pub(super) async fn store_extent(
         &self,
         entry: &EntryName,
-        (shard, size): (ShardId, u64),
+        shard: ShardId,
+        size: u64,
         random: &mut Random,
     ) -> Outcome<(InodeId, Cookie)> {
-        let (writing, filled) = self.start_with(entry, (shard, size), random).await?;
+        let (writing, filled) = self.start_with(entry, shard, size, random).await?;
         let (offset, proofs) = filled.last.ok_or(Failure::TooLate)?;
         self.certify(&writing, offset, proofs).await?;
         Ok((writing.file, writing.cookie))
@@ -176,14 +177,15 @@ impl Act {
     ) -> Outcome<(Writing, Filled)> {
         let first = random.permille(400);
         let size = if first { random.between(1, 20_000) } else { 0 };
-        self.start_with(entry, (shard, size), random).await
+        self.start_with(entry, shard, size, random).await
     }
 
     /// Starts a file with a first extent of this size, unless that is 0.
     async fn start_with(
         &self,
         entry: &EntryName,
-        (shard, size): (ShardId, u64),
+        shard: ShardId,
+        size: u64,
         random: &mut Random,
     ) -> Outcome<(Writing, Filled)> {
         let (dir, note) = (entry.dir, entry.name.to_string());
@@ -231,7 +233,7 @@ impl Act {
                     policies,
                 };
                 let proofs = self
-                    .write_blocks(&writing, (0, plan.scheme), blocks, random)
+                    .write_blocks(&writing, 0, plan.scheme, blocks, random)
                     .await;
                 let filled = Filled {
                     end: size,
@@ -304,10 +306,10 @@ impl Act {
                 self.certify(writing, at, proofs).await?;
             }
             let placed = self
-                .add_extent(writing, (offset, size), certify, random)
+                .add_extent(writing, offset, size, certify, random)
                 .await?;
             let proofs = self
-                .write_blocks(writing, (offset, plan.scheme), placed, random)
+                .write_blocks(writing, offset, plan.scheme, placed, random)
                 .await;
             filled.last = Some((offset, proofs));
             filled.end += size;
@@ -380,7 +382,8 @@ impl Act {
     async fn add_extent(
         &self,
         writing: &Writing,
-        (offset, size): (u64, u64),
+        offset: u64,
+        size: u64,
         certify: Option<(u64, Proofs)>,
         random: &mut Random,
     ) -> Outcome<Vec<PlacedBlock>> {
@@ -409,7 +412,8 @@ impl Act {
     async fn write_blocks(
         &self,
         writing: &Writing,
-        (offset, scheme): (u64, Scheme),
+        offset: u64,
+        scheme: Scheme,
         placed: Vec<PlacedBlock>,
         random: &mut Random,
     ) -> Proofs {

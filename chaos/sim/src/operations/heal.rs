@@ -37,7 +37,7 @@ impl Act {
             let indexes = self.to_be_healed(blocks, random);
             if !indexes.is_empty() {
                 let (client, deadline_us) = (&self.client, self.deadline_us);
-                heal_extent(client, (file, extent), &indexes, deadline_us, random).await?;
+                heal_extent(client, file, extent, &indexes, deadline_us, random).await?;
             }
         }
         Ok(())

@@ -107,7 +107,7 @@ impl Act {
                 sim.with(|world| world.elect_anew(group, random));
             }
             if is_long && answers_recalls {
-                last_us = self.answer_recall((dir.shard(), client), last_us).await;
+                last_us = self.answer_recall(dir.shard(), client, last_us).await;
             }
             if let Some(left_us) = last_us.checked_sub(sim.now_us()) {
                 sim.sleep_us(left_us).await;
@@ -124,7 +124,7 @@ impl Act {
 
     /// Answers the recall of a long lease that ends at `last_us`. Returns until when a kernel may
     /// use its names.
-    async fn answer_recall(&self, (shard, owner): (ShardId, u64), last_us: u64) -> u64 {
+    async fn answer_recall(&self, shard: ShardId, owner: u64, last_us: u64) -> u64 {
         let sim = &self.client.sim;
         let poll = |answered, deadline_us| {
             let request = ShardRequest::AwaitRecall(RecallRequest { owner, answered });

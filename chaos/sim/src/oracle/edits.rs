@@ -9,20 +9,9 @@ use eggs_proto::{
     ContentStamp, DRAFT_MS, InodeId, InodeKind, LIST_ENTRIES_MAX, LOCK_LEASE_MS, TURN_MS, Time,
 };
 
-use super::Part;
 use super::content::{size_of, slice};
+use super::{KnownDraft, Part};
 use crate::world::World;
-
-/// A draft that has an owner.
-#[derive(Clone, Debug)]
-pub(crate) struct KnownDraft {
-    pub terms: DraftTerms,
-    pub deadline: Time,
-    /// The true time of its first save.
-    pub saved_us: u64,
-    /// From this true time on, its owner ends it before it answers a recall.
-    pub closed_us: Option<u64>,
-}
 
 impl World {
     /// The version and size that a file has in the model.
@@ -36,7 +25,7 @@ impl World {
     pub(super) fn see_commit(&mut self, commit: &CommitContent, now: Time) -> Result<(), String> {
         let file = commit.file;
         let turn = LockRange::whole(LockSpace::Turn, LockKind::Exclusive);
-        if self.is_locked((file, commit.client), &[turn], now) {
+        if self.is_locked(file, commit.client, &[turn], now) {
             return Err(format!("{file} is changed in the turn of another client"));
         }
         if let Some(access) = commit.draft {
@@ -74,7 +63,7 @@ impl World {
             } => {
                 check_base(*base)?;
                 let parts = self.take(content, now)?;
-                let old = self.replace(file, (content.file, parts))?;
+                let old = self.replace(file, content.file, parts)?;
                 match (keep, commit.draft) {
                     (KeepOld::Always, None) => self.require_kept(old, place),
                     (KeepOld::Sometimes, _) | (_, Some(_)) => Ok(()),
@@ -134,7 +123,7 @@ impl World {
             (true, DraftFate::Show, None) => self.oracle.names.enter(&place, file),
             (true, DraftFate::Show, Some(replaced)) => {
                 let parts = self.oracle.contents.remove(&file).unwrap_or_default();
-                let old = self.replace(replaced, (file, parts))?;
+                let old = self.replace(replaced, file, parts)?;
                 self.outdate_drafts(replaced);
                 self.require_kept(old, &place)
             }
@@ -161,9 +150,8 @@ impl World {
         reply: &ShardReply,
         now: Time,
     ) -> Result<(), String> {
-        let holder = (wanted.file, wanted.client);
         let is_granted = *reply == ShardReply::LockConflict(None);
-        if is_granted == self.is_locked(holder, &wanted.locks, now) {
+        if is_granted == self.is_locked(wanted.file, wanted.client, &wanted.locks, now) {
             return Err(format!("the locks are {:?}", self.oracle.locks));
         }
         if !is_granted {
@@ -172,12 +160,13 @@ impl World {
         }
         let has_turn = (wanted.locks.iter()).any(|lock| lock.space == LockSpace::Turn);
         let deadline = now.plus_ms(if has_turn { TURN_MS } else { LOCK_LEASE_MS });
+        let holder = (wanted.file, wanted.client);
         (self.oracle.locks).insert(holder, (deadline, wanted.locks.clone()));
         Ok(())
     }
 
     /// Returns true if another client has a lock that conflicts with one of these.
-    fn is_locked(&self, (file, client): (InodeId, u64), wanted: &[LockRange], now: Time) -> bool {
+    fn is_locked(&self, file: InodeId, client: u64, wanted: &[LockRange], now: Time) -> bool {
         let all = self.oracle.locks.range((file, 0)..=(file, u64::MAX));
         all.filter(|((_, holder), (deadline, _))| *holder != client && now < *deadline)
             .flat_map(|(_, (_, held))| held)
@@ -199,7 +188,8 @@ impl World {
     fn replace(
         &mut self,
         file: InodeId,
-        (version, parts): (InodeId, Vec<Part>),
+        version: InodeId,
+        parts: Vec<Part>,
     ) -> Result<InodeId, String> {
         let replaced = self.stamp(file).version;
         self.oracle.versions.remove(&version);

@@ -7,7 +7,7 @@ use eggs_proto::shard::{
 };
 use eggs_proto::{AccessRight, ClientIdentity, InodeId, Quota, RECALL_MS};
 
-use crate::leader::ArrivedRequest;
+use crate::process::ArrivedRequest;
 use crate::world::World;
 
 impl World {
@@ -81,7 +81,8 @@ impl World {
         &mut self,
         quotas: &[Quota],
         change: &C,
-        (dir, verdict): (InodeId, QuotaVerdict),
+        dir: InodeId,
+        verdict: QuotaVerdict,
     ) {
         if !self.oracle.is_quiet() || self.oracle.names.attached(dir).is_none() {
             return;

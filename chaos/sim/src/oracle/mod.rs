@@ -14,6 +14,7 @@ mod edits;
 mod effect;
 mod files;
 mod healing;
+mod heartbeats;
 mod leader;
 mod names;
 mod reads;
@@ -27,7 +28,7 @@ use std::collections::BTreeMap;
 
 use eggs_cdc::TransactionOutcome;
 use eggs_proto::cdc::{CdcOperation, EntryName};
-use eggs_proto::shard::LockRange;
+use eggs_proto::shard::{DraftTerms, LockRange};
 use eggs_proto::{GroupId, InodeId, Policy, PolicyKind, RequestId, Time, TransactionId, XattrName};
 
 pub(crate) use content::Part;
@@ -43,6 +44,17 @@ pub(crate) struct Known {
     pub decided: bool,
     /// Whether both names of a rename were names of one file at some time. Then nothing may happen.
     pub same: bool,
+}
+
+/// A draft that has an owner.
+#[derive(Clone, Debug)]
+pub(crate) struct KnownDraft {
+    pub terms: DraftTerms,
+    pub deadline: Time,
+    /// The true time of its first save.
+    pub saved_us: u64,
+    /// From this true time on, its owner ends it before it answers a recall.
+    pub closed_us: Option<u64>,
 }
 
 /// The model with all known facts.
@@ -73,7 +85,7 @@ pub struct Oracle {
     /// The space that replaced content shares with the next version. Totals count it only there.
     pub(crate) shared: BTreeMap<InodeId, u64>,
     /// Drafts that have an owner.
-    pub(crate) drafts: BTreeMap<InodeId, edits::KnownDraft>,
+    pub(crate) drafts: BTreeMap<InodeId, KnownDraft>,
     /// Advisory locks by file and client, with their deadline.
     pub(crate) locks: BTreeMap<(InodeId, u64), (Time, Vec<LockRange>)>,
     /// Extended attributes.
@@ -87,7 +99,7 @@ pub struct Oracle {
     /// Whether the plan allows such limits.
     pub(crate) versions_may_count: bool,
     /// Committed heartbeats.
-    pub(crate) heard: registry::Heard,
+    pub(crate) heard: heartbeats::Heard,
     /// Number of checks so far.
     pub(crate) checks: u64,
     /// Epoch of the registry at the last check.

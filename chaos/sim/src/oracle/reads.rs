@@ -27,7 +27,7 @@ impl World {
                 cookie: None,
                 version,
                 ..
-            } => self.see_extents((*file, *version), answer),
+            } => self.see_extents(*file, *version, answer),
             ShardQuery::GetXattr { inode, name } => self.see_value(*inode, name, answer),
             ShardQuery::ListXattrs { inode } => self.see_values(*inode, answer),
             ShardQuery::Directory { dir } => self.see_policies(*dir, answer),
@@ -153,7 +153,8 @@ impl World {
 
     fn see_extents(
         &self,
-        (file, version): (InodeId, Option<InodeId>),
+        file: InodeId,
+        version: Option<InodeId>,
         answer: &Result<ShardReply, Refusal>,
     ) -> Result<(), String> {
         let (

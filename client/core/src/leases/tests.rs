@@ -293,9 +293,7 @@ impl World {
             until: self.instant() + left,
         };
         let new = self.number();
-        let id = self
-            .leases
-            .grant(self.instant(), reign, (client, DIR), new)?;
+        let id = self.leases.grant(self.instant(), reign, client, DIR, new)?;
         let name = |(name, (inode, created)): (&Name, &(InodeId, Time))| LeasedName {
             name: name.clone(),
             inode: *inode,

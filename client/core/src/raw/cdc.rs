@@ -3,14 +3,12 @@
 use eggs_cluster::GroupCall;
 use eggs_proto::audit::CdcAuditPage;
 use eggs_proto::cdc::{CdcOperation, CdcReply, CdcRequest, CdcStatus};
-use eggs_proto::{GroupId, MessageKind, Refusal, RequestId, TransactionId};
+use eggs_proto::{Refusal, RequestId, TransactionId};
 
 use super::lock_wait::LockWait;
 use super::{QUERY_ATTEMPT, TRANSACTION_ATTEMPT};
 use crate::client::Client;
 use crate::error::ClientError;
-
-const CDC: (GroupId, MessageKind) = (GroupId::CDC, MessageKind::Cdc);
 
 impl Client {
     /// Runs a transaction across directories and returns the reply to this kind of operation. It
@@ -35,7 +33,7 @@ impl Client {
                 id,
                 operation: operation.clone(),
             };
-            let call = GroupCall::to_leader(CDC, (request.kind(), &request), TRANSACTION_ATTEMPT);
+            let call = GroupCall::to_cdc(&request, TRANSACTION_ATTEMPT);
             let answer = self.inner.cluster.call_group(&call, deadline).await;
             let answer: Result<CdcReply, _> = answer.map_err(ClientError::from);
             under_way.settled(&answer);
@@ -75,7 +73,7 @@ impl Client {
         &self,
         request: &CdcRequest,
     ) -> Result<T, ClientError> {
-        let call = GroupCall::to_leader(CDC, (request.kind(), request), QUERY_ATTEMPT);
+        let call = GroupCall::to_cdc(request, QUERY_ATTEMPT);
         let answer = self.inner.cluster.call_group(&call, self.deadline());
         expected(answer.await?)
     }

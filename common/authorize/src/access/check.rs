@@ -113,7 +113,7 @@ impl<'a> AccessCheck<'a> {
                 AccessNeed::Marker(entry, inode) => check_marker(&modes, entry, *inode),
                 AccessNeed::Unrestricted => Err(modes.denied(AccessProblem::Request, None)),
                 AccessNeed::Inode(inode, used, _) => match held {
-                    Some(held) => self.use_inode(view, (*inode, *used), held),
+                    Some(held) => self.use_inode(view, *inode, *used, held),
                     None => Err(modes.denied(AccessProblem::Outside, Some(*inode))),
                 },
             }?;
@@ -125,7 +125,8 @@ impl<'a> AccessCheck<'a> {
     pub fn note(
         &mut self,
         view: &mut AccessView,
-        (query, answer): (ShardQuery, Result<ShardReply, Refusal>),
+        query: ShardQuery,
+        answer: Result<ShardReply, Refusal>,
         asked: Duration,
     ) {
         if let ShardQuery::Directory { .. } = query {
@@ -148,7 +149,8 @@ impl<'a> AccessCheck<'a> {
     fn use_inode(
         &self,
         view: &mut AccessView,
-        (inode, used): (InodeId, InodeUse),
+        inode: InodeId,
+        used: InodeUse,
         held: HeldInode,
     ) -> Result<(), AccessStop> {
         let modes = self.modes(view);
@@ -164,7 +166,7 @@ impl<'a> AccessCheck<'a> {
             (InodeHolder::Directory(dir), _) => reach(dir)?,
             (InodeHolder::Unknown, Some(FilePlace::Name(entry))) => {
                 reach(entry.dir)?;
-                self.holds(view, entry, (inode, used.right()))?;
+                self.holds(view, entry, inode, used.right())?;
             }
             (InodeHolder::Unknown, Some(FilePlace::Writer(_)) | None) => {
                 return Err(modes.denied(AccessProblem::Outside, Some(inode)));
@@ -180,7 +182,8 @@ impl<'a> AccessCheck<'a> {
         &self,
         view: &mut AccessView,
         place: &EntryName,
-        (file, right): (InodeId, AccessRight),
+        file: InodeId,
+        right: AccessRight,
     ) -> Result<(), AccessStop> {
         let (dir, since) = (place.dir, self.began.saturating_sub(STALE));
         let known = view.held.get(&(dir, file));

@@ -32,7 +32,8 @@ type ClosedDirectory = Result<Option<(InodeId, u32)>, ShardQuery>;
 /// does not exist.
 fn closed_if(
     view: &ParentView,
-    (dir, since): (InodeId, Duration),
+    dir: InodeId,
+    since: Duration,
     refuses: impl Fn(&Ownership) -> bool,
 ) -> ClosedDirectory {
     let closed = view.ownership(dir, since)?.filter(refuses);
@@ -56,7 +57,7 @@ impl PermissionCheck<'_> {
                 let Some(parent) = view.parent(at, since)? else {
                     break;
                 };
-                if let Some(closed) = closed_if(view, (parent, since), refuses)? {
+                if let Some(closed) = closed_if(view, parent, since, refuses)? {
                     return Ok(Some(closed));
                 }
                 at = parent;
@@ -69,7 +70,7 @@ impl PermissionCheck<'_> {
     /// The mode of a directory permits this.
     pub fn use_directory(&self, dir: InodeId, used: DirectoryUse) -> Result<(), AccessStop> {
         let refuses = |own: &Ownership| !own.permits(self.identity, used);
-        let find = |view: &_, since| closed_if(view, (dir, since), refuses);
+        let find = |view: &_, since| closed_if(view, dir, since, refuses);
         self.refuse(self.find_closed(find)?)
     }
 
@@ -181,7 +182,7 @@ impl PermissionCheck<'_> {
 
     fn is_sticky(&self, dir: InodeId) -> Result<bool, AccessStop> {
         let is_sticky = |own: &Ownership| own.is_sticky_for(self.identity);
-        let find = |view: &_, since| closed_if(view, (dir, since), is_sticky);
+        let find = |view: &_, since| closed_if(view, dir, since, is_sticky);
         Ok(self.find_closed(find)?.is_some())
     }
 

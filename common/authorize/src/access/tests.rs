@@ -64,7 +64,8 @@ fn answer(tree: &TrueTree, inode: InodeId) -> ShardReply {
 fn verdict(
     view: &mut ParentView,
     tree: &TrueTree,
-    (at, root): (InodeId, InodeId),
+    at: InodeId,
+    root: InodeId,
     now: Duration,
 ) -> bool {
     loop {
@@ -115,10 +116,9 @@ proptest! {
                 }
                 Step::Wait { ms } => now += Duration::from_millis(ms),
                 Step::Ask { dir: at, root } => {
-                    let pair = (dir(at), dir(root));
-                    let told = verdict(&mut view, &tree, pair, now);
+                                        let told = verdict(&mut view, &tree, dir(at), dir(root), now);
                     if now > changed + STALE {
-                        prop_assert_eq!(told, truly_below(&tree, pair.0, pair.1));
+                        prop_assert_eq!(told, truly_below(&tree, dir(at), dir(root)));
                     }
                 }
             }

@@ -51,7 +51,8 @@ impl AccessWatch {
     pub async fn check(
         &self,
         identity: &ClientIdentity,
-        (needs, place): (Vec<AccessNeed>, Option<&FilePlace>),
+        needs: Vec<AccessNeed>,
+        place: Option<&FilePlace>,
         find: impl Fn(InodeId, Option<Cookie>) -> CallResult<Option<HeldInode>>,
         deadline: Deadline,
     ) -> CallResult<()> {
@@ -69,7 +70,7 @@ impl AccessWatch {
             let now = self.now(); // before the question, because the answer may be as old
             let answer = ask_shard(&self.cluster, &query, deadline).await;
             let answer = answer.map_err(unknown)?;
-            check.note(&mut self.view.lock(), (query, answer), now);
+            check.note(&mut self.view.lock(), query, answer, now);
         }
     }
 

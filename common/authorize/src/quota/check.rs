@@ -148,7 +148,8 @@ impl QuotaCheck {
     pub fn note(
         &mut self,
         view: &mut QuotaView,
-        (query, answer): (ShardQuery, Result<ShardReply, Refusal>),
+        query: ShardQuery,
+        answer: Result<ShardReply, Refusal>,
         now: Duration,
     ) {
         view.note(&query, &answer, now);

@@ -79,7 +79,8 @@ impl SmallTree {
         &mut self,
         view: &mut QuotaView,
         quotas: &[Quota],
-        (demand, now): (QuotaDemand, u64),
+        demand: QuotaDemand,
+        now: u64,
     ) -> QuotaVerdict {
         let now = Duration::from_secs(now);
         let mut check = QuotaCheck::new(demand);
@@ -88,7 +89,7 @@ impl SmallTree {
                 Ok(verdict) => return verdict,
                 Err(query) => {
                     let answer = self.answer(&query);
-                    check.note(view, (query, answer), now);
+                    check.note(view, query, answer, now);
                 }
             }
         }
@@ -128,7 +129,7 @@ fn every_quota_above_a_directory_counts() {
     let (mut tree, mut view) = (SmallTree::new(), QuotaView::default());
     tree.bytes = [(dir(1), 50), (dir(3), 10)].into();
     let quotas = [quota(dir(1), 60), quota(dir(3), 100)];
-    let mut check = |dir, bytes| tree.check(&mut view, &quotas, (adds(dir, bytes), 0));
+    let mut check = |dir, bytes| tree.check(&mut view, &quotas, adds(dir, bytes), 0);
     assert_eq!([check(dir(3), 10), check(dir(3), 11)], [Fits, Exceeds]);
     assert_eq!([check(dir(2), 10), check(dir(2), 11)], [Fits, Exceeds]);
     assert_eq!(
@@ -140,7 +141,7 @@ fn every_quota_above_a_directory_counts() {
 #[test]
 fn without_quotas_no_shard_is_asked() {
     let (mut tree, mut view) = (SmallTree::new(), QuotaView::default());
-    let verdict = tree.check(&mut view, &[], (adds(dir(3), 1), 0));
+    let verdict = tree.check(&mut view, &[], adds(dir(3), 1), 0);
     assert_eq!((verdict, tree.asked), (QuotaVerdict::Fits, 0));
 }
 
@@ -150,17 +151,17 @@ fn knowledge_expires() {
     let (mut tree, mut view) = (SmallTree::new(), QuotaView::default());
     let quotas = [quota(dir(1), 60), quota(dir(9), 5)];
     let demand = || adds(dir(3), 10);
-    assert_eq!(tree.check(&mut view, &quotas, (demand(), 5)), Fits);
+    assert_eq!(tree.check(&mut view, &quotas, demand(), 5), Fits);
     let asked = tree.asked;
-    assert_eq!(tree.check(&mut view, &quotas, (demand(), 6)), Fits);
+    assert_eq!(tree.check(&mut view, &quotas, demand(), 6), Fits);
     assert_eq!(tree.asked, asked);
     tree.bytes.insert(dir(1), 55);
-    assert_eq!(tree.check(&mut view, &quotas, (demand(), 8)), Exceeds);
+    assert_eq!(tree.check(&mut view, &quotas, demand(), 8), Exceeds);
     // The directory moves below another quota.
     tree.parents.insert(dir(2), InodeId::ROOT);
-    assert_eq!(tree.check(&mut view, &quotas, (demand(), 10)), Fits);
+    assert_eq!(tree.check(&mut view, &quotas, demand(), 10), Fits);
     tree.parents.insert(dir(2), dir(9));
-    assert_eq!(tree.check(&mut view, &quotas, (demand(), 12)), Exceeds);
+    assert_eq!(tree.check(&mut view, &quotas, demand(), 12), Exceeds);
 }
 
 #[test]
@@ -199,7 +200,7 @@ fn a_move_adds_only_to_quotas_that_it_enters() {
                 })),
                 query => tree.answer(query),
             };
-            check.note(&mut view, (query, answer), Duration::ZERO);
+            check.note(&mut view, query, answer, Duration::ZERO);
         }
     };
     assert_eq!(check(dir(9), dir(3), Replace::Never), Exceeds);

@@ -93,7 +93,7 @@ impl QuotaWatch {
             match ask_shard(&self.cluster, &query, deadline).await {
                 Ok(answer) => {
                     let now = self.now();
-                    check.note(&mut self.state.lock().view, (query, answer), now);
+                    check.note(&mut self.state.lock().view, query, answer, now);
                 }
                 Err(error) => {
                     tracing::debug!(%error, "cannot check a quota");

@@ -236,7 +236,7 @@ async fn register(
 
 fn not_registered(node: NodeId, error: &GroupError, complained: &mut bool) -> AnnounceEvent {
     if !std::mem::replace(complained, true) {
-        tracing::warn!(%node, %error, "not registered yet; trying on");
+        tracing::warn!(%node, %error, "cannot register with the registry; retrying");
     }
     AnnounceEvent::Failed
 }

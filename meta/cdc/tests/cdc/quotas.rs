@@ -167,7 +167,7 @@ fn run(seed: u64, knowledge: Knowledge) -> (usize, usize) {
                 panic!("{query:?}")
             };
             let answer = forest.world.query(inode.shard(), &query);
-            check.note(&mut view, (query, answer), now);
+            check.note(&mut view, query, answer, now);
         };
         wrong += usize::from(verdict != exact(&forest.world, &quotas, &demand));
         refused += usize::from(verdict == QuotaVerdict::Exceeds);

@@ -111,8 +111,8 @@ impl CdcService {
             let leader = group.leader();
             return Err(CallError::NotLeader { leader });
         }
-        let (needs, no_files) = ((needs::of_cdc(&request), None), |_, _| Ok(None));
-        let checked = (self.access).check(identity, needs, no_files, Deadline::at(deadline));
+        let (needs, no_files) = (needs::of_cdc(&request), |_, _| Ok(None));
+        let checked = (self.access).check(identity, needs, None, no_files, Deadline::at(deadline));
         let checked = checked.await;
         if let Err(CallError::Refused(denial @ Refusal::Denied(_))) = &checked {
             self.access.audit.denied(peer, request.kind(), denial);

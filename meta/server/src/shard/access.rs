@@ -106,7 +106,7 @@ impl ShardService {
             held.map(Some)
         };
         self.access
-            .check(identity, (needs, place), find, deadline)
+            .check(identity, needs, place, find, deadline)
             .await
     }
 
@@ -141,7 +141,7 @@ impl ShardService {
             Deadline::at(caller.deadline),
         );
         self.access
-            .check(identity, (needs, None), find, deadline)
+            .check(identity, needs, None, find, deadline)
             .await
     }
 

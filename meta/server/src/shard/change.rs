@@ -53,7 +53,7 @@ impl ShardService {
             }
         };
         let command = group
-            .read_local(|store| command.on_behalf_of(client, (shard, store)))
+            .read_local(|store| command.on_behalf_of(client, shard, store))
             .map_err(|fault| self.fault.report(&fault))?;
         let view = self.cluster.snapshot();
         let keys = |service| view.keys.get(&service).cloned();

@@ -44,7 +44,8 @@ fn me() -> ClientIdentity {
 
 async fn mkdir(
     c: &mut Cluster,
-    (parent, name): (InodeId, &str),
+    parent: InodeId,
+    name: &str,
     attributes: NewAttributes,
 ) -> Result<InodeId, Refusal> {
     let entry = at(parent, name);
@@ -86,7 +87,8 @@ async fn unlink(c: &mut Cluster, dir: InodeId, name: &str) -> Result<ShardReply,
 async fn set(
     c: &mut Cluster,
     inode: InodeId,
-    (gid, mode): (Option<u32>, Option<u32>),
+    gid: Option<u32>,
+    mode: Option<u32>,
 ) -> Result<ShardReply, Refusal> {
     let change = AttributeChange {
         gid,
@@ -142,9 +144,9 @@ async fn files_are_read_as_their_modes_say() {
 async fn a_closed_directory_hides_all_below_it() {
     let mut c = Cluster::start(1, 1).await;
     let public = owned(OTHER, STRANGERS, 0o777);
-    let home = mkdir(&mut c, (ROOT, "home"), owned(OTHER, TEAM, 0o700));
+    let home = mkdir(&mut c, ROOT, "home", owned(OTHER, TEAM, 0o700));
     let home = home.await.unwrap();
-    let below = mkdir(&mut c, (home, "below"), public).await.unwrap();
+    let below = mkdir(&mut c, home, "below", public).await.unwrap();
     let near = create_as(&mut c, home, "near", public).await.unwrap();
     let far = create_as(&mut c, below, "far", public).await.unwrap();
     let owner = switch(&mut c, &me());
@@ -163,7 +165,7 @@ async fn a_closed_directory_hides_all_below_it() {
 
     // More rights count at once.
     let restricted = std::mem::replace(&mut c.client, owner.clone());
-    set(&mut c, home, (None, Some(0o710))).await.unwrap();
+    set(&mut c, home, None, Some(0o710)).await.unwrap();
     c.client = restricted.clone();
     read(&c, far).await.unwrap();
     is_denied(list(&c, home).await, "list without r");
@@ -179,7 +181,7 @@ async fn a_closed_directory_hides_all_below_it() {
     assert_eq!(leased, Ok(ShardReply::Leased(None)), "a lease has names");
 
     c.client = owner;
-    set(&mut c, home, (None, Some(0o700))).await.unwrap();
+    set(&mut c, home, None, Some(0o700)).await.unwrap();
     c.client = restricted;
     let began = Instant::now();
     while read(&c, far).await.is_ok() {
@@ -194,11 +196,11 @@ async fn names_change_as_mode_and_sticky_bit_say() {
     let mut c = Cluster::start(1, 1).await;
     let mut dirs = Vec::new();
     for (name, mode) in [("closed", 0o755), ("shared", 0o775), ("tmp", 0o1777)] {
-        let dir = mkdir(&mut c, (ROOT, name), owned(OTHER, TEAM, mode));
+        let dir = mkdir(&mut c, ROOT, name, owned(OTHER, TEAM, mode));
         let dir = dir.await.unwrap();
         let theirs = owned(OTHER, TEAM, 0o644);
         create_as(&mut c, dir, "theirs", theirs).await.unwrap();
-        mkdir(&mut c, (dir, "empty"), theirs).await.unwrap();
+        mkdir(&mut c, dir, "empty", theirs).await.unwrap();
         dirs.push(dir);
     }
     let [closed, shared, tmp] = dirs[..] else {
@@ -206,7 +208,7 @@ async fn names_change_as_mode_and_sticky_bit_say() {
     };
     switch(&mut c, &me());
     is_denied(create_as(&mut c, closed, "new", MINE).await, "create");
-    is_denied(mkdir(&mut c, (closed, "new"), MINE).await, "mkdir");
+    is_denied(mkdir(&mut c, closed, "new", MINE).await, "mkdir");
     create_as(&mut c, tmp, "mine", MINE).await.unwrap();
     let replace = Replace::Files;
     for dir in [closed, tmp] {
@@ -245,7 +247,7 @@ async fn names_change_as_mode_and_sticky_bit_say() {
 #[tokio::test]
 async fn an_identity_takes_over_no_file_and_no_group() {
     let mut c = Cluster::start(1, 1).await;
-    let dir = mkdir(&mut c, (ROOT, "shared"), owned(OTHER, TEAM, 0o777));
+    let dir = mkdir(&mut c, ROOT, "shared", owned(OTHER, TEAM, 0o777));
     let dir = dir.await.unwrap();
     let of = create_as(&mut c, dir, "theirs", owned(OTHER, TEAM, 0o600));
     let of = of.await.unwrap();
@@ -256,20 +258,20 @@ async fn an_identity_takes_over_no_file_and_no_group() {
     let program = owned(ME, 0, 0o2755);
     is_denied(create_as(&mut c, dir, "sh", program).await, "setgid");
     let own = create_as(&mut c, dir, "own", MINE).await.unwrap();
-    is_denied(set(&mut c, own, (None, Some(0o2755))).await, "chmod g+s");
-    is_denied(set(&mut c, own, (Some(STRANGERS), None)).await, "chgrp");
-    set(&mut c, own, (Some(TEAM), Some(0o755))).await.unwrap();
+    is_denied(set(&mut c, own, None, Some(0o2755)).await, "chmod g+s");
+    is_denied(set(&mut c, own, Some(STRANGERS), None).await, "chgrp");
+    set(&mut c, own, Some(TEAM), Some(0o755)).await.unwrap();
     let inheriting = owned(ME, TEAM, 0o2775);
     let program = owned(ME, TEAM, 0o2755);
     create_as(&mut c, dir, "team", program).await.unwrap();
-    mkdir(&mut c, (dir, "project"), inheriting).await.unwrap();
+    mkdir(&mut c, dir, "project", inheriting).await.unwrap();
     c.stop_all().await;
 }
 
 #[tokio::test]
 async fn a_writable_file_gets_new_versions_in_a_closed_directory() {
     let mut c = Cluster::start(1, 1).await;
-    let dir = mkdir(&mut c, (ROOT, "logs"), owned(OTHER, TEAM, 0o755));
+    let dir = mkdir(&mut c, ROOT, "logs", owned(OTHER, TEAM, 0o755));
     let dir = dir.await.unwrap();
     let (shared, private) = (owned(OTHER, TEAM, 0o664), owned(OTHER, TEAM, 0o644));
     let program = owned(OTHER, TEAM, 0o4775);
@@ -352,7 +354,7 @@ async fn files_are_written_and_locked_as_their_modes_say() {
 async fn a_draft_needs_the_rights_to_its_file_and_place_and_then_only_its_cookie() {
     let mut c = Cluster::start(1, 1).await;
     let open = owned(OTHER, TEAM, 0o777);
-    let dir = mkdir(&mut c, (ROOT, "home"), open).await.unwrap();
+    let dir = mkdir(&mut c, ROOT, "home", open).await.unwrap();
     let (shared, private) = (owned(OTHER, TEAM, 0o664), owned(OTHER, TEAM, 0o644));
     let file = create_as(&mut c, dir, "shared", shared).await.unwrap();
     let closed = create_as(&mut c, dir, "private", private).await.unwrap();

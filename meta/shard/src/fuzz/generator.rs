@@ -8,12 +8,12 @@ use eggs_proto::shard::{
     CreateFile, CreateSymlink, CreateTransient, CreateWithExtent, DestroyTransient,
     DetachDirectory, DirectoryOutcome, DropReference, ErasedBlock, ExtentProofs, FinishHeal,
     GarbageErased, HealTarget, KeepAlive, LastContent, LinkDirectory, LockDentry, LockPurpose,
-    LockVersion, Publish, PublishTarget, ReferenceReport, ReleaseAction, ReleaseDentry,
-    RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks, ReportReferences,
-    ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory, ScrapForeign,
-    ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory, SettleReferences,
-    SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents, SnapshotKey, UndeleteFile,
-    UnlinkFile,
+    LockVersion, NewTransient, Publish, PublishTarget, ReferenceReport, ReleaseAction,
+    ReleaseDentry, RemoveDirectory, RemoveXattr, RenameDentry, Replace, ReplaceBlocks,
+    ReportReferences, ReportTrees, ReserveFiles, ReserveName, RestoreDentry, ReviveDirectory,
+    ScrapForeign, ScrapTransient, SetAttributes, SetPolicy, SetXattr, SettleDirectory,
+    SettleReferences, SettleTrees, ShardChange as C, ShardQuery, ShardReply, ShareExtents,
+    SnapshotKey, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::tree::{TreeReport, TreeSums, TreeTotals};
 use eggs_proto::{
@@ -34,13 +34,13 @@ use crate::{
 pub(super) struct ChangeGenerator {
     random: PlacementRandom,
     /// Known transient files, and invented ones.
-    pub(super) files: Vec<(InodeId, Cookie)>,
+    pub(super) files: Vec<NewTransient>,
     snapshots: Vec<(InodeId, SnapshotKey, InodeId)>,
     garbage: Vec<BlockFacts>,
 }
 
 impl ChangeGenerator {
-    pub(super) fn new(seed: u64, bench: &Bench, files: &[(InodeId, Cookie)]) -> Self {
+    pub(super) fn new(seed: u64, bench: &Bench, files: &[NewTransient]) -> Self {
         let mut entropy = [0; 32];
         entropy[..8].copy_from_slice(&seed.to_le_bytes());
         let mut snapshots = Vec::new();
@@ -108,8 +108,9 @@ impl ChangeGenerator {
         InodeId::new(kind, shard, self.below(8))
     }
 
-    pub(super) fn file(&mut self) -> (InodeId, Cookie) {
-        let guess = (self.inode(), Cookie(self.below(3)));
+    pub(super) fn file(&mut self) -> NewTransient {
+        let (file, cookie) = (self.inode(), Cookie(self.below(3)));
+        let guess = NewTransient { file, cookie };
         let known = self.files.clone();
         let recent = known[known.len().saturating_sub(2)..].to_vec();
         if self.below(10) == 0 {
@@ -244,7 +245,10 @@ impl ChangeGenerator {
             return super::marks(target, self.below(4) as usize);
         }
         if self.below(8) == 0 {
-            let (scratch, cookie) = self.file();
+            let NewTransient {
+                file: scratch,
+                cookie,
+            } = self.file();
             return C::ConvertExtent(eggs_proto::shard::ConvertExtent {
                 file: target.file,
                 offset: target.offset,
@@ -260,12 +264,15 @@ impl ChangeGenerator {
                 exclude: vec![BlockServiceId(self.below(17))],
             });
         }
-        let ours = |file: &(InodeId, Cookie)| {
-            let stat = bench.stat(file.0);
+        let ours = |file: &NewTransient| {
+            let stat = bench.stat(file.file);
             stat.is_ok_and(|stat| stat.mode == 0 && stat.physical_bytes > 0)
         };
         let begun: Vec<_> = self.files.iter().copied().filter(ours).collect();
-        let (scratch, cookie) = self.of(&begun).unwrap_or(self.file());
+        let NewTransient {
+            file: scratch,
+            cookie,
+        } = self.of(&begun).unwrap_or(self.file());
         let there = bench
             .stat(scratch)
             .is_ok_and(|stat| stat.inode.kind() == InodeKind::File);
@@ -311,7 +318,7 @@ impl ChangeGenerator {
     }
 
     pub(super) fn content_change(&mut self, bench: &Bench) -> C {
-        let (file, cookie) = self.file();
+        let NewTransient { file, cookie } = self.file();
         let offset = self.offset(bench, file);
         let from = self.heal_target(bench).file;
         match self.below(13) {
@@ -321,7 +328,7 @@ impl ChangeGenerator {
                 offset: bench.stat(file).map_or(offset, |stat| stat.size),
                 from,
                 version: self.stamp(bench, from).version,
-                from_cookie: Some(self.file().1),
+                from_cookie: Some(self.file().cookie),
                 start: [0, 100_000][usize::from(self.below(8) == 0)],
                 end: [u64::MAX, self.number()][usize::from(self.below(4) == 0)],
             }),
@@ -349,7 +356,7 @@ impl ChangeGenerator {
                 size: self.number(),
             }),
             3..=4 => {
-                let mut request = extent_request((file, cookie), offset);
+                let mut request = extent_request(NewTransient { file, cookie }, offset);
                 if self.below(5) == 0 {
                     request.extent.size = self.number();
                 }
@@ -381,7 +388,7 @@ impl ChangeGenerator {
     }
 
     pub(super) fn name_change(&mut self, bench: &Bench) -> C {
-        let (file, cookie) = self.file();
+        let NewTransient { file, cookie } = self.file();
         let (dir, name) = (self.dir(), self.name());
         match self.below(13) {
             10..=11 => C::SetXattr(SetXattr {
@@ -404,16 +411,20 @@ impl ChangeGenerator {
                 });
                 let shown = self.below(3) as usize;
                 let content = LastContent::Proofs(certify.into_iter().take(shown).collect());
-                self.publish((file, cookie), content, bench)
+                self.publish(NewTransient { file, cookie }, content, bench)
             }
-            0..=1 => self.publish((file, cookie), LastContent::Proofs(Vec::new()), bench),
+            0..=1 => self.publish(
+                NewTransient { file, cookie },
+                LastContent::Proofs(Vec::new()),
+                bench,
+            ),
             2 if self.below(3) == 0 => C::Reserve(ReserveFiles {
                 dir,
                 count: self.below(5) as u8,
             }),
             2 if self.below(3) == 0 => {
                 let content = LastContent::Inline(self.content());
-                self.publish((file, cookie), content, bench)
+                self.publish(NewTransient { file, cookie }, content, bench)
             }
             2 if self.below(2) == 0 => C::ReserveName(ReserveName {
                 file,
@@ -486,7 +497,7 @@ impl ChangeGenerator {
 
     fn publish(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         content: LastContent,
         bench: &Bench,
     ) -> C {
@@ -636,8 +647,8 @@ impl ChangeGenerator {
                 replace: self.replace(),
             }),
             0 => C::Scrap(ScrapTransient {
-                file: self.file().0,
-                cookie: self.file().1,
+                file: self.file().file,
+                cookie: self.file().cookie,
             }),
             1..=2 => C::DestroyTransient(DestroyTransient { file: self.inode() }),
             3..=4 => C::CollectSnapshot(CollectSnapshot { dir, key, inode }),

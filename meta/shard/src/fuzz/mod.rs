@@ -133,7 +133,7 @@ fn directories(bench: &Bench) -> BTreeMap<InodeId, Lease> {
             names_max: u32::MAX,
             detail: LeaseDetail::Attributes,
         };
-        match grant::describe(read, &wanted, (1, Duration::ZERO), |_| false) {
+        match grant::describe(read, &wanted, 1, Duration::ZERO, |_| false) {
             Ok(ShardReply::Leased(lease)) => Some((dir, lease?)),
             _locked => None,
         }
@@ -156,7 +156,8 @@ fn touched_by(change: &C, bench: &Bench) -> Touched {
 /// Leases depend on this: a change must name each directory in which it alters what a lease has
 /// told. Its sender, who keeps the lease, must be able to tell the file by its inode or its name.
 fn check_touched(
-    (change, touched): (&C, Touched),
+    change: &C,
+    touched: Touched,
     before: &BTreeMap<InodeId, Lease>,
     bench: &Bench,
 ) -> BTreeMap<InodeId, Lease> {
@@ -235,7 +236,7 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
         } else {
             bench.serve(change)
         };
-        seen = check_touched((&sent, touched), &seen, &bench);
+        seen = check_touched(&sent, touched, &seen, &bench);
         if answer.is_ok() {
             *accepted.entry(kind).or_insert(0) += 1;
         }
@@ -244,10 +245,15 @@ fn run(seeds: &[u64]) -> (Bench, BTreeMap<&'static str, usize>) {
             | ShardReply::Started(StartedFile { file, cookie, .. }),
         ) = &answer
         {
-            files.push((*file, *cookie));
+            files.push(NewTransient {
+                file: *file,
+                cookie: *cookie,
+            });
         }
         if let Ok(ShardReply::Reserved(reserved)) = &answer {
-            files.extend(reserved);
+            for &(file, cookie) in reserved {
+                files.push(NewTransient { file, cookie });
+            }
         }
         ask_everything(&bench, &mut generator);
     }

@@ -5,8 +5,8 @@ use eggs_proto::shard::{
     AbandonedStep, CommitContent, ContentChange, CreateTransient, DestroyTransient, DiscardVersion,
     DraftAccess, DraftFate, DraftTerms, EndDraft, ExtentProofs, FinishedFile, KeepOld, LastContent,
     LentChange, LoanBatch, LoanStage, LockKind, LockRange, LockSpace, MarkDeleted, MarkerKind,
-    NewContent, RenewDraft, SaveDraft, SetLocks, SettleAbandoned, ShardChange as C, ShardQuery,
-    ShardReply, TransientInfo, WatchFiles,
+    NewContent, NewTransient, RenewDraft, SaveDraft, SetLocks, SettleAbandoned, ShardChange as C,
+    ShardQuery, ShardReply, TransientInfo, WatchFiles,
 };
 use eggs_proto::{ContentStamp, Cookie, InodeId, PAGE_BYTES, ShardId, Time};
 
@@ -25,7 +25,7 @@ impl ChangeGenerator {
             1 => LentChange::Rename {
                 source: name,
                 target,
-                inode: self.file().0,
+                inode: self.file().file,
             },
             _ => {
                 let (content, ctime) = (self.new_content(bench), eggs_proto::FileTime(1));
@@ -68,10 +68,10 @@ impl ChangeGenerator {
                 attributes: NEW,
                 note: String::new(),
             }),
-            0..=4 => self.commit(bench, (named, None), place),
-            5..=6 => self.commit(bench, (file, Some(cookie)), place),
+            0..=4 => self.commit(bench, named, None, place),
+            5..=6 => self.commit(bench, file, Some(cookie), place),
             7..=9 => {
-                let (file, cookie) = self.file();
+                let NewTransient { file, cookie } = self.file();
                 let content = self.new_content(bench);
                 C::SaveDraft(SaveDraft {
                     file,
@@ -141,7 +141,8 @@ impl ChangeGenerator {
     fn commit(
         &mut self,
         bench: &Bench,
-        (file, cookie): (InodeId, Option<Cookie>),
+        file: InodeId,
+        cookie: Option<Cookie>,
         place: EntryName,
     ) -> C {
         let base = self.stamp(bench, file);
@@ -201,21 +202,25 @@ impl ChangeGenerator {
         };
         let with_terms = |TransientInfo { file, .. }| {
             let terms = draft_terms(ShardId(0), &bench.store, file).expect("no fault")?;
-            let known = self.files.iter().find(|known| known.0 == file);
-            Some((file, known.map_or(Cookie(0), |known| known.1), Some(terms)))
+            let known = self.files.iter().find(|known| known.file == file);
+            Some((
+                file,
+                known.map_or(Cookie(0), |known| known.cookie),
+                Some(terms),
+            ))
         };
         let drafts: Vec<_> = transients.into_iter().filter_map(with_terms).collect();
-        let (file, cookie) = self.file();
+        let NewTransient { file, cookie } = self.file();
         self.of(&drafts).unwrap_or((file, cookie, None))
     }
 
     /// Mostly of a transient file that is still there.
     fn new_content(&mut self, bench: &Bench) -> NewContent {
         let mut left = self.files.clone();
-        left.retain(|(file, _)| bench.stat(*file).is_ok());
+        left.retain(|NewTransient { file, .. }| bench.stat(*file).is_ok());
         let guess = self.file();
         let latest = left.pop().filter(|_| self.below(4) > 0);
-        let (file, cookie) = latest.unwrap_or(guess);
+        let NewTransient { file, cookie } = latest.unwrap_or(guess);
         let last = match self.below(3) {
             0 => LastContent::Inline(self.content()),
             1 => LastContent::Proofs(Vec::new()),

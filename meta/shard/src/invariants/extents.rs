@@ -22,8 +22,10 @@ const BLOCK_BYTES: usize = 16;
 impl AuditWalk<'_> {
     pub(super) fn extent(
         &mut self,
-        (file, record): (InodeId, Option<&InodeRecord>),
-        (tally, stability): (&mut InodeTally, InodeStability),
+        file: InodeId,
+        record: Option<&InodeRecord>,
+        tally: &mut InodeTally,
+        stability: InodeStability,
         key: &[u8],
         value: &[u8],
     ) -> Result<(), Fault> {
@@ -38,7 +40,7 @@ impl AuditWalk<'_> {
             self.find(Finding::new(FindingCode::ExtentGap, detail).of_inode(file));
         }
         tally.extent(extent);
-        if self.has_its_blocks((file, offset), &record_of_extent)? {
+        if self.has_its_blocks(file, offset, &record_of_extent)? {
             self.blocks(file, extent)?;
         }
         if !is_well_formed(&record_of_extent) {
@@ -60,7 +62,8 @@ impl AuditWalk<'_> {
     /// that shared blocks count once.
     fn has_its_blocks(
         &mut self,
-        (file, offset): (InodeId, u64),
+        file: InodeId,
+        offset: u64,
         record: &ExtentRecord,
     ) -> Result<bool, Fault> {
         let Some(group) = record.group else {
@@ -79,14 +82,15 @@ impl AuditWalk<'_> {
         let same = known.is_some_and(|known| known.extent.body == record.extent.body);
         if !is_listed || !same {
             self.find_sharer(
-                (file, offset),
+                file,
+                offset,
                 "it differs from the others that share its blocks",
             );
         }
         Ok(false)
     }
 
-    pub(super) fn find_sharer(&mut self, (file, offset): (InodeId, u64), what: &str) {
+    pub(super) fn find_sharer(&mut self, file: InodeId, offset: u64, what: &str) {
         let detail = format!("at byte {offset}: {what}");
         self.find(Finding::new(FindingCode::SharedExtent, detail).of_inode(file));
     }
@@ -140,7 +144,7 @@ impl AuditWalk<'_> {
             let kept: Option<BlockCount> = self.read.get(keys::SERVICE_FILES, &key)?;
             let kept = kept.map_or(0, |count| count.0);
             if kept != *found {
-                self.find_service_index((*service, id), kept, *found);
+                self.find_service_index(*service, id, kept, *found);
             }
         }
         Ok(())
@@ -182,7 +186,8 @@ impl AuditWalk<'_> {
 
     pub(super) fn find_service_index(
         &mut self,
-        (service, file): (BlockServiceId, InodeId),
+        service: BlockServiceId,
+        file: InodeId,
         kept: u64,
         found: u64,
     ) {

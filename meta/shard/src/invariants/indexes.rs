@@ -69,7 +69,7 @@ impl AuditWalk<'_> {
                 let kept: BlockCount = from_bytes(value)?;
                 walk.spend(0);
                 if !has_block_on(walk.read, file, service)? {
-                    walk.find_service_index((service, file), kept.0, 0);
+                    walk.find_service_index(service, file, kept.0, 0);
                 }
                 Ok(())
             },
@@ -89,7 +89,8 @@ impl AuditWalk<'_> {
             let record = walk.read.extent(file, offset)?;
             if record.and_then(|record| record.group) != Some(group) {
                 walk.find_sharer(
-                    (file, offset),
+                    file,
+                    offset,
                     "no extent shares the blocks that it is listed for",
                 );
             }
@@ -109,9 +110,8 @@ fn has_block_on(
     file: InodeId,
     service: BlockServiceId,
 ) -> Result<bool, Fault> {
-    let prefix = keys::inode(file);
     let (mut found, mut looked) = (false, 0);
-    let range = KeyRange::prefix(keys::EXTENTS, &prefix, prefix.to_vec());
+    let range = KeyRange::under(keys::EXTENTS, &keys::inode(file));
     visit(read.store, &range, |_, value| {
         let record: ExtentRecord = from_bytes(value)?;
         looked += 1;

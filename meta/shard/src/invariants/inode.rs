@@ -64,7 +64,7 @@ impl AuditWalk<'_> {
                         walk.snapshot(record.as_ref(), tally, key, value)
                     })?,
                 InodePart::Extents => self.scan(&range(keys::EXTENTS), |walk, key, value| {
-                    walk.extent((id, record.as_ref()), (tally, within.stability), key, value)
+                    walk.extent(id, record.as_ref(), tally, within.stability, key, value)
                 })?,
                 InodePart::Children => self
                     .scan(&range(keys::TREE_CHILDREN), |walk, key, value| {

@@ -36,7 +36,7 @@ impl AuditWalk<'_> {
         };
         let held = record.lock.is_some() || reserved;
         tally.dentry(&record, held);
-        let in_place = self.check_place(dir_record, dir, (hash, &name));
+        let in_place = self.check_place(dir_record, dir, hash, &name);
         if in_place {
             self.check_name_rows(dir, &name, dentry_rows(&record))?;
         }
@@ -65,7 +65,7 @@ impl AuditWalk<'_> {
             let cache_owner = CacheOwner { dir, hash };
             self.check_cached(cache_owner, &name, &record, found.as_ref());
         }
-        self.holds(tally, (dir, inode), ReferenceKind::Current)?;
+        self.holds(tally, dir, inode, ReferenceKind::Current)?;
         self.page.claims.push(Claim {
             inode,
             owner: OwnerKey::Current {
@@ -96,7 +96,7 @@ impl AuditWalk<'_> {
         let record: SnapshotRecord = from_bytes(value)?;
         self.spend(NAME_BYTES + key.name.as_bytes().len());
         tally.snapshots += 1;
-        if self.check_place(dir_record, dir, (key.hash, &key.name)) {
+        if self.check_place(dir_record, dir, key.hash, &key.name) {
             self.check_name_rows(dir, &key.name, snapshot_row(&key, &record).as_slice())?;
         }
         // The collector removes a directory before its snapshot.
@@ -104,7 +104,7 @@ impl AuditWalk<'_> {
             self.check_inode(dir, &key.name, record.inode)?;
         }
         if record.owned {
-            self.holds(tally, (dir, record.inode), ReferenceKind::Old)?;
+            self.holds(tally, dir, record.inode, ReferenceKind::Old)?;
         }
         self.page.claims.push(Claim {
             inode: record.inode,
@@ -122,7 +122,8 @@ impl AuditWalk<'_> {
         &mut self,
         dir_record: Option<&InodeRecord>,
         dir: InodeId,
-        (hash, name): (NameHash, &Name),
+        hash: NameHash,
+        name: &Name,
     ) -> bool {
         let code = match dir_record {
             Some(InodeRecord::Directory(_)) if name.hash_in(dir) == hash => return true,

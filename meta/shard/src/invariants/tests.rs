@@ -5,7 +5,7 @@ use eggs_proto::audit::{FindingCode as Code, RecountFrom, RepairStep, ShardRepai
 use eggs_proto::cdc::EntryName;
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    AddReference, CreateSymlink, JobProgress, LockDentry, LockPurpose, ReleaseAction,
+    AddReference, CreateSymlink, JobProgress, LockDentry, LockPurpose, NewTransient, ReleaseAction,
     ReleaseDentry, RenameDentry, Replace, ScrapTransient, ShardChange, ShardQuery, ShardReply,
     ShareExtents, UnlinkFile,
 };
@@ -53,7 +53,7 @@ impl Sample {
         bench.add_extent(open, 0).unwrap();
         let given_up = bench.create_transient();
         bench.add_extent(given_up, 0).unwrap();
-        let (file, cookie) = given_up;
+        let NewTransient { file, cookie } = given_up;
         bench.change(ScrapTransient { file, cookie }).unwrap();
         bench.destroy(file).unwrap();
         assert!(!bench.garbage().is_empty());
@@ -62,7 +62,7 @@ impl Sample {
             dir,
             small,
             big,
-            transient: open.0,
+            transient: open.file,
         }
     }
 
@@ -723,8 +723,8 @@ fn a_recount_of_a_shard_in_use_is_exact() {
         };
         bench.change(symlink).unwrap();
         bench.create_file("early");
-        let (file, cookie) = bench.create_transient();
-        bench.add_extent((file, cookie), 0).unwrap();
+        let NewTransient { file, cookie } = bench.create_transient();
+        bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
         bench.change(ScrapTransient { file, cookie }).unwrap();
         bench.destroy(file).unwrap();
         let mut reply = bench.serve(begin(RecountFrom::Here));
@@ -756,7 +756,7 @@ fn a_recount_of_a_shard_in_use_is_exact() {
 #[test]
 fn an_extent_is_shared_with_those_in_its_list() {
     let share = |sample: &mut Sample| {
-        let (file, cookie) = sample.bench.create_transient();
+        let NewTransient { file, cookie } = sample.bench.create_transient();
         let big = sample.big;
         let change = ShardChange::ShareExtents(ShareExtents {
             file,

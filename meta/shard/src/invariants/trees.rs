@@ -22,7 +22,8 @@ impl AuditWalk<'_> {
     pub(super) fn holds(
         &self,
         tally: &mut InodeTally,
-        (dir, inode): (InodeId, InodeId),
+        dir: InodeId,
+        inode: InodeId,
         holding: ReferenceKind,
     ) -> Result<(), Fault> {
         let mut each = one(inode);

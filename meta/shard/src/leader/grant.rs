@@ -32,7 +32,8 @@ const FILE_EXTENTS_MAX: u32 = 4;
 pub(crate) fn describe(
     read: StateReader<'_>,
     wanted: &LeaseRequest,
-    (id, left): (u64, Duration),
+    id: u64,
+    left: Duration,
     is_changing: impl Fn(InodeId) -> bool,
 ) -> OpReply {
     let ShardReply::Attributes(attributes) = queries::stat::answer(read, wanted.dir)? else {
@@ -103,7 +104,7 @@ fn add_extents(read: StateReader<'_>, names: &mut [LeasedName]) -> OpResult<()> 
         if record.stamp(id) != file.attributes.content() {
             continue;
         }
-        let page = queries::extents::read_page(read, (id, record), 0, FILE_EXTENTS_MAX)?;
+        let page = queries::extents::read_page(read, id, record, 0, FILE_EXTENTS_MAX)?;
         let extents = page.entries.iter();
         bytes += extents.map(queries::extents::encoded_bytes).sum::<usize>();
         if bytes > LAYOUT_BYTES_MAX {

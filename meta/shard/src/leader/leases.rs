@@ -123,12 +123,14 @@ pub struct Reign {
 
 impl LeasedDirectory {
     fn is_idle(&self, now: Instant) -> bool {
-        let quiet = self.waited.is_none_or(|waited| quiet_until(waited) <= now);
+        let quiet = self
+            .waited
+            .is_none_or(|(since, times)| quiet_until(since, times) <= now);
         self.changing.is_empty() && quiet && self.leases.iter().all(|lease| lease.until <= now)
     }
 }
 
-fn quiet_until((since, times): (Instant, u32)) -> Instant {
+fn quiet_until(since: Instant, times: u32) -> Instant {
     let factor = 1 << times.saturating_sub(1).min(16);
     since + (QUIET_MIN * factor).min(QUIET_MAX)
 }
@@ -195,7 +197,8 @@ impl Leases {
         &mut self,
         now: Instant,
         leader: Reign,
-        (client, dir): (u64, InodeId),
+        client: u64,
+        dir: InodeId,
         id: u64,
     ) -> Option<u64> {
         if leader.epoch != self.epoch {
@@ -218,7 +221,7 @@ impl Leases {
         let directory = self.directories.entry(dir).or_default();
         let is_quiet = directory
             .waited
-            .is_some_and(|waited| now < quiet_until(waited));
+            .is_some_and(|(since, times)| now < quiet_until(since, times));
         if is_quiet || directory.changing.iter().any(|other| *other != client) {
             return None;
         }
@@ -248,7 +251,7 @@ impl Leases {
     }
 
     /// Turns a lease that was just granted into a long one. Returns false if it stays as it is.
-    pub fn lengthen(&mut self, now: Instant, (client, dir): (u64, InodeId), owner: u64) -> bool {
+    pub fn lengthen(&mut self, now: Instant, client: u64, dir: InodeId, owner: u64) -> bool {
         let Some(directory) = self.directories.get_mut(&dir) else {
             return false;
         };
@@ -349,7 +352,7 @@ mod tests {
                 until: self.now + Duration::from_millis(400),
             };
             let id = client * 1000;
-            self.leases.grant(self.now, leader, (client, dir), id)
+            self.leases.grant(self.now, leader, client, dir, id)
         }
     }
 

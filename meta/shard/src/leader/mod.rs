@@ -118,7 +118,7 @@ impl ShardLeader {
             None => self.arrive(now, request),
         };
         self.recalls.unpark(ticket, request.parked.take());
-        if let Some(until) = self.recall(now, store, request, (ticket, arrived))? {
+        if let Some(until) = self.recall(now, store, request, ticket, arrived)? {
             return Ok(LeaderStep::Wait(ticket, until));
         }
         Ok(match &mut request.kind {
@@ -133,7 +133,7 @@ impl ShardLeader {
                 match (until, awaited.map(WaitReason::Answer)) {
                     (Some(until), Some(reason)) => {
                         request.parked = Some(reason);
-                        LeaderStep::Wait(ticket, self.recalls.park(now, (ticket, reason), until))
+                        LeaderStep::Wait(ticket, self.recalls.park(now, ticket, reason, until))
                     }
                     (Some(until), None) => LeaderStep::Wait(ticket, until),
                     (None, _) => LeaderStep::Serve,
@@ -147,7 +147,7 @@ impl ShardLeader {
                     LeaderStep::Recall(None)
                 } else {
                     request.parked = Some(reason);
-                    LeaderStep::Wait(ticket, self.recalls.park(now, (ticket, reason), until))
+                    LeaderStep::Wait(ticket, self.recalls.park(now, ticket, reason, until))
                 }
             }
         })
@@ -201,20 +201,20 @@ impl ShardLeader {
             return Ok(Ok(ShardReply::Leased(None)));
         }
         let fresh = self.number();
-        let Some(id) = (self.leases).grant(now, reign, (wanted.client, wanted.dir), fresh) else {
+        let Some(id) = (self.leases).grant(now, reign, wanted.client, wanted.dir, fresh) else {
             return Ok(Ok(ShardReply::Leased(None)));
         };
         let left = match wanted.recall_owner {
             Some(owner)
                 if allows_long_lease(read, wanted.dir, steady)?
-                    && (self.leases).lengthen(now, (wanted.client, wanted.dir), owner) =>
+                    && (self.leases).lengthen(now, wanted.client, wanted.dir, owner) =>
             {
                 LONG_LEASE_TOLD
             }
             Some(_) | None => reign.until - now,
         };
         let is_changing = |file| self.changing.contains_key(&file);
-        split(grant::describe(read, wanted, (id, left), is_changing))
+        split(grant::describe(read, wanted, id, left, is_changing))
     }
 
     /// Returns the record that the caller should propose, without waiting for it. Call this after
@@ -293,7 +293,8 @@ impl ShardLeader {
         now: Instant,
         store: &dyn StoreRead,
         request: &mut PendingRequest,
-        (ticket, arrived): (RequestTicket, Instant),
+        ticket: RequestTicket,
+        arrived: Instant,
     ) -> Result<Option<Instant>, Fault> {
         if now >= arrived + RECALL || planted(Bug::DraftNotRecalled) {
             request.met.owners.clear();
@@ -308,7 +309,7 @@ impl ShardLeader {
         });
         Ok(first.map(|(reason, until)| {
             request.parked = Some(reason);
-            (self.recalls).park(now, (ticket, reason), until.min(arrived + RECALL))
+            (self.recalls).park(now, ticket, reason, until.min(arrived + RECALL))
         }))
     }
 

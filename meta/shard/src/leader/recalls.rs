@@ -116,7 +116,8 @@ impl RecallTable {
     pub fn park(
         &mut self,
         now: Instant,
-        (ticket, reason): (RequestTicket, WaitReason),
+        ticket: RequestTicket,
+        reason: WaitReason,
         until: Instant,
     ) -> Instant {
         if self.parked.len() >= PARKED_MAX {

@@ -10,4 +10,4 @@ mod names;
 mod repair;
 mod totals;
 mod transaction;
-pub(crate) mod write;
+mod write;

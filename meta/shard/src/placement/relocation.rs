@@ -34,8 +34,7 @@ impl BlockRelocation<'_> {
         sticky: &[BlockServiceId],
     ) -> Vec<Option<BlockServiceId>> {
         let mut random = PlacementRandom::new(&context.entropy);
-        let leaving = (self.indexes, self.indexes.len());
-        self.draw(context, (self.class, sticky), leaving, &[], &mut random)
+        self.draw(context, self.class, sticky, self.indexes, &[], &mut random)
     }
 
     /// Chooses services if each block may move or stay, because writing its successor may fail.
@@ -51,14 +50,14 @@ impl BlockRelocation<'_> {
         let mut chosen: Vec<Option<BlockServiceId>> = Vec::new();
         for index in self.indexes {
             let taken: Vec<BlockServiceId> = chosen.iter().flatten().copied().collect();
-            let leaving = (std::slice::from_ref(index), 1);
-            let old = blocks_at(self.blocks, leaving.0)
+            let leaving = std::slice::from_ref(index);
+            let old = blocks_at(self.blocks, leaving)
                 .find_map(|block| context.map.service(block.whereabouts()));
             let fallback = old
                 .map(|disk| disk.class)
                 .filter(|class| *class != self.class);
             let mut draw = |class| {
-                self.draw(context, (class, sticky), leaving, &taken, &mut random)
+                self.draw(context, class, sticky, leaving, &taken, &mut random)
                     .pop()
                     .flatten()
             };
@@ -72,8 +71,9 @@ impl BlockRelocation<'_> {
     fn draw(
         &self,
         context: &PrepareContext<'_>,
-        (class, sticky): (StorageClass, &[BlockServiceId]),
-        (leaving, count): (&[u8], usize),
+        class: StorageClass,
+        sticky: &[BlockServiceId],
+        leaving: &[u8],
         taken: &[BlockServiceId],
         random: &mut PlacementRandom,
     ) -> Vec<Option<BlockServiceId>> {
@@ -97,6 +97,6 @@ impl BlockRelocation<'_> {
             most_free: context.most_free,
             shares: context.shares,
         };
-        place_some(context.map, &demand, count, random)
+        place_some(context.map, &demand, leaving.len(), random)
     }
 }

@@ -25,7 +25,7 @@ pub(crate) fn answer(read: StateReader<'_>, after: Option<TreeCursor>, limit: u3
     match after {
         None => reported(read, None, limit, &mut page)?,
         Some(TreeCursor::Directory(last)) => reported(read, Some(last), limit, &mut page)?,
-        Some(TreeCursor::Child(dir, child)) => known(read, (dir, child), limit, &mut page)?,
+        Some(TreeCursor::Child(dir, child)) => known(read, dir, child, limit, &mut page)?,
     }
     Ok(ShardReply::TreeAudit(page))
 }
@@ -40,34 +40,31 @@ fn reported(
     let from = after.map_or_else(Vec::new, |last| keys::after(&keys::inode(last)));
     let mut found: ReplyPage<ReportedTree> = ReplyPage::new(limit);
     let (mut looked, mut last) = (0u32, None);
-    visit(
-        read.store,
-        &KeyRange::from(keys::INODES, from),
-        |key, value| {
-            let dir = keys::parse_inode(key)?;
-            if !dir.is_directory() {
-                return Ok::<_, Fault>(ControlFlow::Break(())); // directories come first
-            }
-            if looked == limit.max(1) {
-                return Ok(found.stop());
-            }
-            looked += 1;
-            if let Some(tree) = reported_tree(read, dir, &from_bytes(value)?)?
-                && found.add(tree, ENTRY_BYTES).is_break()
-            {
-                return Ok(ControlFlow::Break(()));
-            }
-            last = Some(dir);
-            Ok(ControlFlow::Continue(()))
-        },
-    )?;
+    let range = KeyRange::from(keys::INODES, from);
+    visit(read.store, &range, |key, value| {
+        let dir = keys::parse_inode(key)?;
+        if !dir.is_directory() {
+            return Ok::<_, Fault>(ControlFlow::Break(())); // directories come first
+        }
+        if looked == limit.max(1) {
+            return Ok(found.stop());
+        }
+        looked += 1;
+        if let Some(tree) = reported_tree(read, dir, &from_bytes(value)?)?
+            && found.add(tree, ENTRY_BYTES).is_break()
+        {
+            return Ok(ControlFlow::Break(()));
+        }
+        last = Some(dir);
+        Ok(ControlFlow::Continue(()))
+    })?;
     page.reported = found.entries;
     if found.more {
         page.next = last.or(after).map(TreeCursor::Directory);
         return Ok(());
     }
     let root = InodeId::ROOT; // no child record has a smaller key
-    known(read, (root, root), limit, page)
+    known(read, root, root, limit, page)
 }
 
 fn reported_tree(
@@ -92,37 +89,34 @@ fn reported_tree(
 
 fn known(
     read: StateReader<'_>,
-    (dir, child): (InodeId, InodeId),
+    dir: InodeId,
+    child: InodeId,
     limit: u32,
     page: &mut TreeAuditPage,
 ) -> Result<(), Fault> {
     let from = keys::after(&keys::tree_child(dir, child));
     let mut found: ReplyPage<TreeReport> = ReplyPage::new(limit);
     let (mut looked, mut last) = (0u32, (dir, child));
-    visit(
-        read.store,
-        &KeyRange::from(keys::TREE_CHILDREN, from),
-        |key, value| {
-            if looked == limit.max(1) {
-                return Ok::<_, Fault>(found.stop());
-            }
-            looked += 1;
-            let (parent, child) = keys::parse_tree_child(key)?;
-            let record: TreeChild = from_bytes(value)?;
-            let report = TreeReport {
-                parent,
-                child,
-                version: record.version,
-                totals: record.totals,
-            };
-            if child.is_directory() && record.stands() && found.add(report, ENTRY_BYTES).is_break()
-            {
-                return Ok(ControlFlow::Break(()));
-            }
-            last = (parent, child);
-            Ok(ControlFlow::Continue(()))
-        },
-    )?;
+    let range = KeyRange::from(keys::TREE_CHILDREN, from);
+    visit(read.store, &range, |key, value| {
+        if looked == limit.max(1) {
+            return Ok::<_, Fault>(found.stop());
+        }
+        looked += 1;
+        let (parent, child) = keys::parse_tree_child(key)?;
+        let record: TreeChild = from_bytes(value)?;
+        let report = TreeReport {
+            parent,
+            child,
+            version: record.version,
+            totals: record.totals,
+        };
+        if child.is_directory() && record.stands() && found.add(report, ENTRY_BYTES).is_break() {
+            return Ok(ControlFlow::Break(()));
+        }
+        last = (parent, child);
+        Ok(ControlFlow::Continue(()))
+    })?;
     page.known = found.entries;
     page.next = found.more.then_some(TreeCursor::Child(last.0, last.1));
     Ok(())

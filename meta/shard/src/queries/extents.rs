@@ -29,7 +29,8 @@ pub(crate) struct ReadRight {
 
 pub(crate) fn answer(
     read: StateReader<'_>,
-    (id, version): (InodeId, Option<InodeId>),
+    id: InodeId,
+    version: Option<InodeId>,
     offset: u64,
     limit: u32,
     right: ReadRight,
@@ -40,10 +41,10 @@ pub(crate) fn answer(
     let (id, file) = if version == file.stamp(id).version {
         (id, file)
     } else {
-        read.find_version((id, file), version, right.now)?
+        read.find_version(id, file, version, right.now)?
     };
     let size = file.size();
-    let page = read_page(read, (id, file), offset, limit)?;
+    let page = read_page(read, id, file, offset, limit)?;
     Ok(ShardReply::Extents {
         extents: page.entries,
         more: page.more,
@@ -54,7 +55,8 @@ pub(crate) fn answer(
 /// Reads a page of the extents of a file, without asking for a right.
 pub(crate) fn read_page(
     read: StateReader<'_>,
-    (id, file): (InodeId, FileRecord),
+    id: InodeId,
+    file: FileRecord,
     offset: u64,
     limit: u32,
 ) -> OpResult<ReplyPage<Extent>> {

@@ -8,11 +8,12 @@ use crate::state::StateReader;
 
 pub(crate) fn answer(
     read: StateReader<'_>,
-    (file, client): (InodeId, u64),
+    file: InodeId,
+    client: u64,
     wanted: LockRange,
     now: Time,
 ) -> OpReply {
     read.check_shard(file)?;
-    let conflict = read.lock_conflict((file, client), &[wanted], now)?;
+    let conflict = read.lock_conflict(file, client, &[wanted], now)?;
     Ok(ShardReply::LockConflict(conflict))
 }

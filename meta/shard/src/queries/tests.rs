@@ -3,7 +3,8 @@
 use eggs_machine::{Store as _, to_bytes};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
-    CreateSymlink, DirectoryCursor, KeepAlive, LinkDirectory, Replace, ShardQuery, ShardReply,
+    CreateSymlink, DirectoryCursor, KeepAlive, LinkDirectory, NewTransient, Replace, ShardQuery,
+    ShardReply,
 };
 use eggs_proto::{
     BlockServiceId, Cookie, Extent, ExtentBody, InodeId, InodeKind, InvalidArgument, NameHash,
@@ -157,11 +158,17 @@ fn what_is_asked_of_the_wrong_inode_is_refused() {
 #[test]
 fn extents_are_found_from_any_byte() {
     let mut bench = Bench::new();
-    let (file, cookie) = bench.create_transient();
+    let NewTransient { file, cookie } = bench.create_transient();
     for n in 0..3 {
-        let placed = bench.add_extent((file, cookie), n * EXTENT_SIZE).unwrap();
+        let placed = bench
+            .add_extent(NewTransient { file, cookie }, n * EXTENT_SIZE)
+            .unwrap();
         bench
-            .certify((file, cookie), n * EXTENT_SIZE, proofs(&placed, 6))
+            .certify(
+                NewTransient { file, cookie },
+                n * EXTENT_SIZE,
+                proofs(&placed, 6),
+            )
             .unwrap();
     }
     let ask = |offset, limit, cookie, origin| {

@@ -22,7 +22,7 @@ pub(crate) fn answer(
     service_keys: &dyn Fn(BlockServiceId) -> Option<ServiceKey>,
 ) -> OpReply {
     let mut forwards = ReplyPage::new(LIST_ENTRIES_MAX);
-    let all = KeyRange::from(keys::FORWARDS, Vec::new());
+    let all = KeyRange::all(keys::FORWARDS);
     visit(read.store, &all, |key, value| {
         let ForwardRecord(forward) = from_bytes(value)?;
         Ok::<_, OpError>(forwards.add((keys::parse_forward(key)?, forward), value.len()))
@@ -39,23 +39,20 @@ pub(crate) fn answer(
         Some(last) => keys::after(&keys::garbage(last)),
     };
     let mut page = ReplyPage::new(limit);
-    visit(
-        read.store,
-        &KeyRange::from(keys::GARBAGE, from),
-        |_, value| {
-            let GarbageRecord {
-                facts,
-                write_expiry,
-            } = from_bytes(value)?;
-            let statement = Statement::MayErase(write_expiry);
-            let block = GarbageBlock {
-                facts,
-                write_expiry,
-                certificate: service_keys(facts.service).map(|key| key.sign(statement, &facts)),
-            };
-            Ok::<_, OpError>(page.add(block, ENTRY_BYTES))
-        },
-    )?;
+    let range = KeyRange::from(keys::GARBAGE, from);
+    visit(read.store, &range, |_, value| {
+        let GarbageRecord {
+            facts,
+            write_expiry,
+        } = from_bytes(value)?;
+        let statement = Statement::MayErase(write_expiry);
+        let block = GarbageBlock {
+            facts,
+            write_expiry,
+            certificate: service_keys(facts.service).map(|key| key.sign(statement, &facts)),
+        };
+        Ok::<_, OpError>(page.add(block, ENTRY_BYTES))
+    })?;
     Ok(ShardReply::Garbage {
         blocks: page.entries,
         more: page.more,

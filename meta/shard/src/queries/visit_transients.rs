@@ -24,17 +24,14 @@ pub(crate) fn answer(
         Some((deadline, file)) => keys::after(&keys::transient(deadline, file)),
     };
     let mut page = ReplyPage::new(limit);
-    visit(
-        read.store,
-        &KeyRange::from(keys::TRANSIENTS, from),
-        |key, _| {
-            let (_, file) = keys::parse_transient(key)?;
-            let info = describe(read, file)?;
-            let name = info.draft.as_ref().map(|place| place.name.as_bytes().len());
-            let bytes = ENTRY_BYTES + info.note.len() + name.unwrap_or(0);
-            Ok::<_, OpError>(page.add(info, bytes))
-        },
-    )?;
+    let range = KeyRange::from(keys::TRANSIENTS, from);
+    visit(read.store, &range, |key, _| {
+        let (_, file) = keys::parse_transient(key)?;
+        let info = describe(read, file)?;
+        let name = info.draft.as_ref().map(|place| place.name.as_bytes().len());
+        let bytes = ENTRY_BYTES + info.note.len() + name.unwrap_or(0);
+        Ok::<_, OpError>(page.add(info, bytes))
+    })?;
     Ok(ShardReply::Transients {
         transients: page.entries,
         more: page.more,

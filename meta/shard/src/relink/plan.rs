@@ -149,7 +149,7 @@ impl RelinkPlanner<'_> {
             && let ExtentBody::Blocks { class, .. } = user.extent.body
             && blocks != extent.blocks
         {
-            self.adopt((extent, user), (class, own), (&moved, blocks));
+            self.adopt(extent, user, class, own, &moved, blocks);
         }
     }
 
@@ -165,7 +165,7 @@ impl RelinkPlanner<'_> {
         for (class, new) in forwards.successors(user.names.clone(), &old.fingerprint, is_whole) {
             let found = self.unclaimed.locate(new, &[], self.disks);
             if count(&found) >= new.layout.scheme.blocks_min() {
-                self.adopt((old, user), (class, new), (&found, blocks_of(new, &found)));
+                self.adopt(old, user, class, new, &found, blocks_of(new, &found));
                 return true;
             }
         }
@@ -174,9 +174,12 @@ impl RelinkPlanner<'_> {
 
     fn adopt(
         &mut self,
-        (old, user): (&IncompleteExtent, &ExtentUser),
-        (class, new): (StorageClass, &ExtentFingerprint),
-        (found, blocks): (&[Option<FoundBlock>], Vec<ExtentBlock>),
+        old: &IncompleteExtent,
+        user: &ExtentUser,
+        class: StorageClass,
+        new: &ExtentFingerprint,
+        found: &[Option<FoundBlock>],
+        blocks: Vec<ExtentBlock>,
     ) {
         self.unclaimed.claim(new, found);
         let holders = found
@@ -253,7 +256,7 @@ impl RelinkPlanner<'_> {
             end: user.extent.size,
         };
         let mut budget = FOLLOWED_MAX;
-        let pieces = self.pieces(&range, present, (&mut Vec::new(), &mut budget));
+        let pieces = self.pieces(&range, present, &mut Vec::new(), &mut budget);
         let step = pieces.map(|pieces| RelinkStep::Copy {
             file: user.file,
             extent: user.extent.clone(),
@@ -268,7 +271,8 @@ impl RelinkPlanner<'_> {
         &self,
         range: &WantedRange<'_>,
         present: &[Option<FoundBlock>],
-        (path, budget): (&mut Vec<ExtentFingerprint>, &mut usize),
+        path: &mut Vec<ExtentFingerprint>,
+        budget: &mut usize,
     ) -> Option<Vec<ContentPiece>> {
         if path.contains(range.extent) {
             return None;
@@ -288,8 +292,7 @@ impl RelinkPlanner<'_> {
         let (mut pieces, mut at) = (Vec::new(), range.start);
         path.push(range.extent.clone());
         while at < range.end {
-            let follow =
-                |forward: &&ExtentForward| self.follow(forward, (range, at), (path, budget));
+            let follow = |forward: &&ExtentForward| self.follow(forward, range, at, path, budget);
             let Some(more) = forwards.iter().find_map(follow) else {
                 break;
             };
@@ -304,8 +307,10 @@ impl RelinkPlanner<'_> {
     fn follow(
         &self,
         forward: &ExtentForward,
-        (range, at): (&WantedRange<'_>, u64),
-        limits: (&mut Vec<ExtentFingerprint>, &mut usize),
+        range: &WantedRange<'_>,
+        at: u64,
+        path: &mut Vec<ExtentFingerprint>,
+        budget: &mut usize,
     ) -> Option<Vec<ContentPiece>> {
         let start = at.checked_sub(forward.start)?;
         let size = forward.size.checked_sub(start).filter(|size| *size > 0)?;
@@ -325,7 +330,7 @@ impl RelinkPlanner<'_> {
                     start,
                     end: start.checked_add(size)?,
                 };
-                return self.pieces(&next, &[], limits);
+                return self.pieces(&next, &[], path, budget);
             }
         };
         Some(vec![ContentPiece { body, start, size }])

@@ -10,12 +10,12 @@ use eggs_proto::forward::{ContentPiece, ExtentFingerprint};
 use eggs_proto::hello::PeerRole;
 use eggs_proto::shard::{
     AddExtent, BeginHeal, ContentChange, ConvertExtent, DiscardUnnamed, FinishHeal, FoundContent,
-    HealTarget, LastContent, NewContent, NewExtent, PlacedBlock, RelinkExtent, ShardQuery,
-    ShardReply, ShareExtents, StartedFile,
+    HealTarget, LastContent, NewContent, NewExtent, NewTransient, PlacedBlock, RelinkExtent,
+    ShardQuery, ShardReply, ShareExtents, StartedFile,
 };
 use eggs_proto::{
-    BlockId, BlockState, Checksum, Cookie, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeId,
-    Refusal, Scheme, ShardId, StorageClass, encode,
+    BlockId, BlockState, Checksum, Extent, ExtentBlock, ExtentBody, ExtentLayout, InodeId, Refusal,
+    Scheme, ShardId, StorageClass, encode,
 };
 
 use super::{
@@ -76,7 +76,7 @@ impl RestoreBench {
     }
 
     /// A transient file with one certified extent.
-    fn store(&mut self, from: StreamPosition, size: u64, scheme: Scheme) -> (InodeId, Cookie) {
+    fn store(&mut self, from: StreamPosition, size: u64, scheme: Scheme) -> NewTransient {
         let layout = ExtentLayout::for_size(size, scheme, 1 << 20);
         // With one data block, all blocks are copies.
         let distinct = |index: usize| index * usize::from(scheme.data > 1);
@@ -87,7 +87,7 @@ impl RestoreBench {
             checksums: checksums.clone(),
         };
         self.encodings.insert(fingerprint, (from, size));
-        let (file, cookie) = self.bench.create_transient();
+        let NewTransient { file, cookie } = self.bench.create_transient();
         let extent = NewExtent {
             size,
             class: StorageClass::Hdd,
@@ -104,8 +104,10 @@ impl RestoreBench {
         });
         let placed: Vec<PlacedBlock> = added.unwrap().try_into().unwrap();
         let proofs = self.write(&placed);
-        self.bench.certify((file, cookie), 0, proofs).unwrap();
-        (file, cookie)
+        self.bench
+            .certify(NewTransient { file, cookie }, 0, proofs)
+            .unwrap();
+        NewTransient { file, cookie }
     }
 
     fn create(&mut self, stream: u64, scheme: Scheme) -> InodeId {
@@ -113,14 +115,14 @@ impl RestoreBench {
         self.name(file, stream)
     }
 
-    fn name(&mut self, file: (InodeId, Cookie), stream: u64) -> InodeId {
-        self.streams.insert(file.0, stream);
-        self.bench.link(file, &file.0.to_string()).unwrap()
+    fn name(&mut self, file: NewTransient, stream: u64) -> InodeId {
+        self.streams.insert(file.file, stream);
+        self.bench.link(file, &file.file.to_string()).unwrap()
     }
 
     /// Makes a file that shares the first bytes of another one.
     fn share(&mut self, from: InodeId, end: u64) -> InodeId {
-        let (file, cookie) = self.bench.create_transient();
+        let NewTransient { file, cookie } = self.bench.create_transient();
         let share = ShareExtents {
             file,
             cookie,
@@ -132,14 +134,15 @@ impl RestoreBench {
             end,
         };
         self.bench.change(share).unwrap();
-        self.name((file, cookie), self.streams[&from])
+        self.name(NewTransient { file, cookie }, self.streams[&from])
     }
 
     /// Stores a file anew from `start` on, with `more` bytes.
     fn extend(&mut self, file: InodeId, start: u64, more: u64) {
         let base = self.bench.stat(file).unwrap().content();
         let size = base.size - start + more;
-        let (tail, cookie) = self.store((self.streams[&file], start), size, SCHEMES[0]);
+        let NewTransient { file: tail, cookie } =
+            self.store((self.streams[&file], start), size, SCHEMES[0]);
         let content = NewContent {
             file: tail,
             cookie,
@@ -155,7 +158,10 @@ impl RestoreBench {
 
     fn convert(&mut self, file: InodeId, extent: &Extent, scheme: Scheme) {
         let from = (self.streams[&file], extent.offset);
-        let (scratch, cookie) = self.store(from, extent.size, scheme);
+        let NewTransient {
+            file: scratch,
+            cookie,
+        } = self.store(from, extent.size, scheme);
         let convert = ConvertExtent {
             file,
             offset: extent.offset,
@@ -256,9 +262,12 @@ impl RestoreBench {
                     pieces,
                 } => {
                     copies += 1;
-                    self.check_bytes((file, extent.offset), extent.size, &pieces);
+                    self.check_bytes(file, extent.offset, extent.size, &pieces);
                     let from = (self.streams[&file], extent.offset);
-                    let (scratch, cookie) = self.store(from, extent.size, SCHEMES[1]);
+                    let NewTransient {
+                        file: scratch,
+                        cookie,
+                    } = self.store(from, extent.size, SCHEMES[1]);
                     RelinkExtent {
                         file,
                         offset: extent.offset,
@@ -273,7 +282,7 @@ impl RestoreBench {
     }
 
     /// Checks that the pieces can be read, and are these bytes of a file.
-    fn check_bytes(&self, (file, offset): (InodeId, u64), size: u64, pieces: &[ContentPiece]) {
+    fn check_bytes(&self, file: InodeId, offset: u64, size: u64, pieces: &[ContentPiece]) {
         let mut at = offset;
         for piece in pieces {
             let (fingerprint, blocks) = blocks(&piece.body);
@@ -293,7 +302,7 @@ impl RestoreBench {
     fn check_file(&self, file: InodeId) {
         for Extent { offset, size, body } in self.bench.extents(file) {
             let start = 0;
-            self.check_bytes((file, offset), size, &[ContentPiece { body, start, size }]);
+            self.check_bytes(file, offset, size, &[ContentPiece { body, start, size }]);
         }
     }
 

@@ -112,7 +112,8 @@ impl ShardState<'_> {
     /// transient file.
     pub(crate) fn replace_tail(
         &mut self,
-        (id, file): (InodeId, &FileRecord),
+        id: InodeId,
+        file: &FileRecord,
         start: u64,
         tail: ArrivingContent,
     ) -> OpResult<FileContent> {
@@ -122,7 +123,7 @@ impl ShardState<'_> {
             .last_extents(id, |extent| extent.end() > start)?;
         let freed = self.cut_extents(id, last.clone(), start)?;
         let kept = file.physical_bytes().saturating_sub(freed);
-        let moved = self.move_extents(tail.from, (id, start))?;
+        let moved = self.move_extents(tail.from, id, start)?;
         let mut new: Vec<Extent> = moved.into_iter().map(|record| record.extent).collect();
         if let FileContent::Whole(bytes) = &tail.content {
             new.push(Extent {
@@ -132,7 +133,7 @@ impl ShardState<'_> {
             });
         }
         for old in &last {
-            self.forward_overlaps((id, ForwardCause::Append), &old.extent, &new)?;
+            self.forward_overlaps(id, ForwardCause::Append, &old.extent, &new)?;
         }
         self.remove_inode(tail.from)?;
         let added = match tail.content {

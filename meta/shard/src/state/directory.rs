@@ -168,7 +168,7 @@ impl OpenDirectory {
             known.as_ref().map(CountedEntry::from),
             dentry.as_ref().map(CountedEntry::from),
         );
-        self.note(state, (DirectoryPart::Dentries, &key), old, new);
+        self.note(state, DirectoryPart::Dentries, &key, old, new);
         let rows = [&known, &dentry].map(|side| side.as_ref().map_or(&[][..], dentry_rows));
         self.index.replace(self.id, name, rows);
         if let Some(known) = known {
@@ -205,7 +205,8 @@ impl OpenDirectory {
     fn note(
         &mut self,
         state: &ShardState<'_>,
-        (part, key): (DirectoryPart, &[u8]),
+        part: DirectoryPart,
+        key: &[u8],
         old: Option<CountedEntry>,
         new: Option<CountedEntry>,
     ) {
@@ -408,7 +409,7 @@ impl OpenDirectory {
             known.as_ref().map(CountedEntry::from),
             snapshot.as_ref().map(CountedEntry::from),
         );
-        self.note(state, (DirectoryPart::Snapshots, &bytes), old, new);
+        self.note(state, DirectoryPart::Snapshots, &bytes, old, new);
         let rows = [&known, &snapshot].map(|side| snapshot_row(key, side.as_ref()?));
         let rows = rows.each_ref().map(Option::as_slice);
         self.index.replace(self.id, &key.name, rows);

@@ -12,8 +12,8 @@ use eggs_proto::{
 
 use super::{
     ArrivingContent, NameOccupant, OldContent, OpenDirectory, Replacement, ShardState, StateReader,
+    shorten,
 };
-use crate::ops::write::create_transient::shorten;
 use crate::records::{
     CacheOwner, CachedAttributes, DirectoryStatus, FileLifecycle, FileRecord, InodeRecord,
     ReservedName, TransientState,
@@ -141,7 +141,8 @@ impl ShardState<'_> {
     /// Shows a draft or sets it aside.
     pub(crate) fn end_draft(
         &mut self,
-        (id, mut file): (InodeId, FileRecord),
+        id: InodeId,
+        mut file: FileRecord,
         terms: &DraftTerms,
         fate: DraftFate,
     ) -> OpResult<CommittedFile> {
@@ -164,7 +165,7 @@ impl ShardState<'_> {
                 let mut after = before.clone();
                 after.attributes.mtime = file.attributes.mtime;
                 after.attributes.ctime = self.now.into();
-                let shown = self.replace_content(replaced, (&before, after), replacement)?;
+                let shown = self.replace_content(replaced, &before, after, replacement)?;
                 self.outdate_drafts(replaced)?;
                 Ok(shown)
             }
@@ -206,7 +207,7 @@ impl ShardState<'_> {
                 away: None,
             });
         }
-        let away = self.keep_version((id, file), place, None)?;
+        let away = self.keep_version(id, file, place, None)?;
         Ok(CommittedFile { attributes, away })
     }
 
@@ -216,7 +217,8 @@ impl ShardState<'_> {
     /// Returns the file if the name is on another shard. The file is an abandoned draft then.
     pub(super) fn keep_version(
         &mut self,
-        (id, mut file): (InodeId, FileRecord),
+        id: InodeId,
+        mut file: FileRecord,
         place: &EntryName,
         successor: Option<InodeId>,
     ) -> OpResult<Option<InodeId>> {

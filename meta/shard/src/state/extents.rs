@@ -1,7 +1,6 @@
 //! Extents, with the index of files by block service and the lists of extents that share blocks.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 use eggs_machine::{Fault, ScanDirection, from_bytes};
 use eggs_proto::{
@@ -9,7 +8,7 @@ use eggs_proto::{
     Refusal,
 };
 
-use super::{KeyRange, ShardState, StateReader, visit};
+use super::{KeyRange, ShardState, StateReader};
 use crate::keys;
 use crate::records::{BlockCount, ExtentRecord, FileRecord};
 use crate::result::OpResult;
@@ -33,15 +32,7 @@ impl StateReader<'_> {
             until: Some(keys::after(&keys::extent(file, offset))),
             direction: ScanDirection::Backward,
         };
-        let mut found = Vec::new();
-        visit(self.store, &range, |_, value| {
-            if found.len() == count {
-                return Ok::<_, Fault>(ControlFlow::Break(()));
-            }
-            found.push(from_bytes(value)?);
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok(found)
+        range.read(self.store, count, |_, value| from_bytes(value))
     }
 
     /// All extents of a file, the last one first. Refuses more than one change may move.
@@ -58,18 +49,9 @@ impl StateReader<'_> {
         if file.size() <= COMMIT_EXTENTS_MAX as u64 {
             return Ok(true);
         }
-        let prefix = keys::inode(id);
-        let range = KeyRange::prefix(keys::EXTENTS, &prefix, prefix.to_vec());
-        let mut count = 0;
-        visit(self.store, &range, |_, _| {
-            count += 1;
-            Ok::<_, Fault>(if count > COMMIT_EXTENTS_MAX {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            })
-        })?;
-        Ok(count <= COMMIT_EXTENTS_MAX)
+        let range = KeyRange::under(keys::EXTENTS, &keys::inode(id));
+        let rows = range.read(self.store, COMMIT_EXTENTS_MAX + 1, |_, _| Ok(()))?;
+        Ok(rows.len() <= COMMIT_EXTENTS_MAX)
     }
 }
 
@@ -125,7 +107,8 @@ impl ShardState<'_> {
     pub(crate) fn move_extents(
         &mut self,
         from: InodeId,
-        (to, start): (InodeId, u64),
+        to: InodeId,
+        start: u64,
     ) -> OpResult<Vec<ExtentRecord>> {
         let mut records = self.read().all_extents(from)?;
         let mut blocks: BTreeMap<BlockServiceId, i64> = BTreeMap::new();
@@ -185,7 +168,7 @@ impl ShardState<'_> {
                 Some(count) => count,
                 None => {
                     return Err(Fault::Damaged(format!(
-                        "service {service} has fewer blocks of {file} than that"
+                        "service {service} would have a negative number of blocks of {file}"
                     )));
                 }
             };

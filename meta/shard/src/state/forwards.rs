@@ -1,13 +1,11 @@
 //! Forwards that wait for the garbage collector to store them on disks (ADR 70).
 
-use std::ops::ControlFlow;
-
 use eggs_machine::{Fault, Stored};
 use eggs_proto::forward::{ExtentFingerprint, ExtentForward, ForwardCause, ForwardTarget};
 use eggs_proto::{BlockId, Extent, ExtentBody, InodeId, LIST_ENTRIES_MAX};
 use serde::{Deserialize, Serialize};
 
-use super::{KeyRange, ShardState, visit};
+use super::{KeyRange, ShardState};
 use crate::keys;
 use crate::records::InodeRecord;
 
@@ -27,13 +25,14 @@ impl ShardState<'_> {
         old: &Extent,
         new: &[Extent],
     ) -> Result<(), Fault> {
-        self.forward_overlaps((file, ForwardCause::Conversion), old, new)
+        self.forward_overlaps(file, ForwardCause::Conversion, old, new)
     }
 
     /// Writes a forward for each new extent that has bytes of the old one.
     pub(super) fn forward_overlaps(
         &mut self,
-        (file, cause): (InodeId, ForwardCause),
+        file: InodeId,
+        cause: ForwardCause,
         old: &Extent,
         new: &[Extent],
     ) -> Result<(), Fault> {
@@ -71,17 +70,10 @@ impl ShardState<'_> {
     pub(crate) fn forget_forwards(&mut self, last: BlockId) -> Result<(), Fault> {
         let range = KeyRange {
             until: Some(keys::after(&keys::forward(last))),
-            ..KeyRange::from(keys::FORWARDS, Vec::new())
+            ..KeyRange::all(keys::FORWARDS)
         };
-        let mut stored = Vec::new();
-        visit(self.store, &range, |key, _| {
-            stored.push(key.to_vec());
-            Ok::<_, Fault>(if stored.len() < LIST_ENTRIES_MAX as usize {
-                ControlFlow::Continue(())
-            } else {
-                ControlFlow::Break(())
-            })
-        })?;
+        let limit = LIST_ENTRIES_MAX as usize;
+        let stored = range.read(self.store, limit, |key, _| Ok(key.to_vec()))?;
         for key in stored {
             self.store.delete(keys::FORWARDS, &key);
         }

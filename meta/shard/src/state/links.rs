@@ -22,9 +22,8 @@ use eggs_proto::audit::ForeignName;
 use eggs_proto::shard::ReferenceReport;
 use eggs_proto::{FileTime, InodeId, LINKS_MAX, ReferenceId, Refusal, Time};
 
-use super::{ShardState, StateReader};
+use super::{ShardState, StateReader, shorten};
 use crate::keys;
-use crate::ops::write::create_transient::shorten;
 use crate::records::{
     DentryRecord, DentryTarget, FileLifecycle, FileRecord, InodeRecord, ReferenceRecord,
 };

@@ -25,7 +25,8 @@ impl StateReader<'_> {
     /// A lock of another client that conflicts with one of the wanted ones.
     pub(crate) fn lock_conflict(
         self,
-        (file, client): (InodeId, u64),
+        file: InodeId,
+        client: u64,
         wanted: &[LockRange],
         now: Time,
     ) -> Result<Option<LockRange>, Fault> {

@@ -58,7 +58,7 @@ pub(crate) use recount::RunningRecount;
 #[cfg(test)]
 pub(crate) use recount::{RecountPosition, ShardRecount};
 pub(crate) use scan::{KeyRange, visit};
-pub(crate) use transient::OpenTransient;
+pub(crate) use transient::{OpenTransient, shorten};
 pub(crate) use trees::{NameCounts, TreeChild, TreeDirty, TreeRecord, bytes_of, one};
 pub(crate) use version_list::{DiscardPlan, DiscardTarget};
 pub(crate) use versions::{OldContent, Replacement};

@@ -6,7 +6,7 @@
 //!
 //! **Invariant:** each change of a name has a later time than all times that the name has.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use eggs_machine::bugs::{Bug, planted};
 use eggs_machine::{Fault, ScanDirection, from_bytes};
@@ -52,20 +52,21 @@ impl StateReader<'_> {
         end: Time,
     ) -> Result<Vec<(SnapshotKey, SnapshotRecord)>, Fault> {
         let mut drafts = 0;
-        let range = (Time(0), end, ScanDirection::Backward);
-        self.versions_until(dir, name, range, |key, record| {
+        let direction = ScanDirection::Backward;
+        self.versions_until(dir, name, Time(0)..end, direction, |key, record| {
             drafts += 1;
             key.created != record.removed || drafts == DRAFTS_MAX
         })
     }
 
-    /// The old versions of a name that were created from `start` to before `end`, up to the first
+    /// The old versions of a name that were created in a range of time, up to the first
     /// one that `is_last` accepts.
     pub(crate) fn versions_until(
         self,
         dir: InodeId,
         name: &Name,
-        (start, end, direction): (Time, Time, ScanDirection),
+        created: Range<Time>,
+        direction: ScanDirection,
         mut is_last: impl FnMut(&SnapshotKey, &SnapshotRecord) -> bool,
     ) -> Result<Vec<(SnapshotKey, SnapshotRecord)>, Fault> {
         let key_at = |created| {
@@ -81,8 +82,8 @@ impl StateReader<'_> {
         };
         let range = KeyRange {
             table: keys::SNAPSHOTS,
-            from: key_at(start),
-            until: Some(key_at(end)),
+            from: key_at(created.start),
+            until: Some(key_at(created.end)),
             direction,
         };
         let mut versions = Vec::new();

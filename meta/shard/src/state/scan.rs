@@ -23,6 +23,36 @@ impl KeyRange {
         }
     }
 
+    /// All keys that begin with `prefix`.
+    pub(crate) fn under(table: Table, prefix: &[u8]) -> Self {
+        Self::prefix(table, prefix, prefix.to_vec())
+    }
+
+    /// All keys of a table.
+    pub(crate) fn all(table: Table) -> Self {
+        Self::from(table, Vec::new())
+    }
+
+    /// Parses the key and value of the first `limit` rows.
+    pub(crate) fn read<T>(
+        &self,
+        store: &dyn StoreRead,
+        limit: usize,
+        mut parse: impl FnMut(&[u8], &[u8]) -> Result<T, Fault>,
+    ) -> Result<Vec<T>, Fault> {
+        let mut rows = Vec::new();
+        if limit > 0 {
+            visit(store, self, |key, value| {
+                rows.push(parse(key, value)?);
+                Ok::<_, Fault>(match rows.len() < limit {
+                    true => ControlFlow::Continue(()),
+                    false => ControlFlow::Break(()),
+                })
+            })?;
+        }
+        Ok(rows)
+    }
+
     /// All keys from `from` on.
     pub(crate) fn from(table: Table, from: Vec<u8>) -> Self {
         Self {

@@ -6,13 +6,11 @@
 //! **Invariant:** all extents of a group have the same blocks, and the table `sharers` has a row
 //! for each. The blocks become garbage when the last extent of the group is removed.
 
-use std::ops::ControlFlow;
-
 use eggs_machine::Fault;
 use eggs_machine::bugs::{Bug, planted};
 use eggs_proto::{BlockId, ExtentBody, InodeId};
 
-use super::{KeyRange, ShardState, StateReader, visit};
+use super::{KeyRange, ShardState, StateReader};
 use crate::keys;
 use crate::records::ExtentRecord;
 
@@ -23,18 +21,11 @@ impl StateReader<'_> {
         group: BlockId,
         count: usize,
     ) -> Result<Vec<(InodeId, u64)>, Fault> {
-        let prefix = group.0.to_be_bytes();
-        let range = KeyRange::prefix(keys::SHARERS, &prefix, prefix.to_vec());
-        let mut found = Vec::new();
-        visit(self.store, &range, |key, _| {
-            if found.len() == count {
-                return Ok::<_, Fault>(ControlFlow::Break(()));
-            }
+        let range = KeyRange::under(keys::SHARERS, &group.0.to_be_bytes());
+        range.read(self.store, count, |key, _| {
             let (_, file, offset) = keys::parse_sharer(key)?;
-            found.push((file, offset));
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok(found)
+            Ok((file, offset))
+        })
     }
 }
 

@@ -163,3 +163,16 @@ impl OpenTransient {
         Ok(cached)
     }
 }
+
+/// The largest size of a note, in bytes. The rest is cut off.
+const NOTE_BYTES_MAX: usize = 255;
+
+/// Cuts a note between two characters.
+pub(crate) fn shorten(mut note: String) -> String {
+    let end = (0..=NOTE_BYTES_MAX.min(note.len()))
+        .rev()
+        .find(|at| note.is_char_boundary(*at))
+        .unwrap_or(0);
+    note.truncate(end);
+    note
+}

@@ -211,21 +211,22 @@ impl ShardState<'_> {
         {
             let mut each = one(*inode);
             if self.read().is_child(*inode) {
-                self.apply_child_counts(&mut tree, dir, (*inode, *change))?;
+                self.apply_child_counts(&mut tree, dir, *inode, *change)?;
             } else {
-                each = each.plus(self.count_in_holder((dir, *inode), *change)?);
+                each = each.plus(self.count_in_holder(dir, *inode, *change)?);
             }
             tree.direct.current = times(tree.direct.current, each, change.current);
             tree.direct.old = times(tree.direct.old, each, change.old);
         }
-        self.put_tree(dir, (before, tree))
+        self.put_tree(dir, before, tree)
     }
 
     fn apply_child_counts(
         &mut self,
         tree: &mut TreeRecord,
         dir: InodeId,
-        (child, change): (InodeId, NameCounts),
+        child: InodeId,
+        change: NameCounts,
     ) -> Result<(), Fault> {
         let known = self.read().tree_child(dir, child)?;
         let mut record = known.unwrap_or_default();
@@ -245,14 +246,15 @@ impl ShardState<'_> {
         }
         let (before, after) = (before.adds(child), record.adds(child));
         tree.children = tree.children.minus(before).plus(after);
-        self.recount_child((dir, child), before, after);
+        self.recount_child(dir, child, before, after);
         Ok(())
     }
 
     pub(super) fn put_tree(
         &mut self,
         dir: InodeId,
-        (before, after): (TreeRecord, TreeRecord),
+        before: TreeRecord,
+        after: TreeRecord,
     ) -> Result<(), Fault> {
         if before.sums() == after.sums() {
             return Ok(());
@@ -313,9 +315,9 @@ impl ShardState<'_> {
         record.totals = report.totals;
         let adds = record.adds(child);
         tree.children = tree.children.minus(adds_before).plus(adds);
-        self.recount_child((parent, child), adds_before, adds);
+        self.recount_child(parent, child, adds_before, adds);
         self.put(keys::TREE_CHILDREN, &key, &record);
-        self.put_tree(parent, (before, tree))?;
+        self.put_tree(parent, before, tree)?;
         Ok(true)
     }
 

@@ -128,7 +128,7 @@ impl VersionSearch<'_> {
             if self.rows_left == 0 {
                 return Err(InvalidArgument::List.into());
             }
-            let range = (Time(0), self.end, ScanDirection::Backward);
+            let (range, direction) = (Time(0)..self.end, ScanDirection::Backward);
             let rows_left = &mut self.rows_left;
             let is_last = |key: &SnapshotKey, record: &SnapshotRecord| {
                 *rows_left -= 1;
@@ -136,7 +136,7 @@ impl VersionSearch<'_> {
             };
             let mut rows = self
                 .read
-                .versions_until(self.dir, self.name, range, is_last)?;
+                .versions_until(self.dir, self.name, range, direction, is_last)?;
             let Some((key, record)) = rows.pop() else {
                 break;
             };

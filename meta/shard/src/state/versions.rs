@@ -9,8 +9,7 @@ use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::CommittedFile;
 use eggs_proto::{InodeId, InodeKind, Refusal, TRANSIENT_MS, Time};
 
-use super::{ArrivingContent, ShardState, StateReader};
-use crate::ops::write::create_transient::shorten;
+use super::{ArrivingContent, ShardState, StateReader, shorten};
 use crate::records::{ExtentRecord, FileHolders, FileLineage, FileRecord, InodeRecord};
 use crate::result::OpResult;
 
@@ -34,7 +33,8 @@ impl StateReader<'_> {
     /// The inode that has a version of a file now.
     pub(crate) fn find_version(
         self,
-        (mut id, mut file): (InodeId, FileRecord),
+        mut id: InodeId,
+        mut file: FileRecord,
         mut version: InodeId,
         now: Time,
     ) -> OpResult<(InodeId, FileRecord)> {
@@ -68,7 +68,8 @@ impl ShardState<'_> {
     pub(crate) fn replace_content(
         &mut self,
         id: InodeId,
-        (before, mut after): (&FileRecord, FileRecord),
+        before: &FileRecord,
+        mut after: FileRecord,
         Replacement {
             content,
             place,
@@ -87,8 +88,8 @@ impl ShardState<'_> {
             lineage.kept = Some(self.steady);
         }
         lineage.shared_bytes = 0;
-        let old_extents = self.move_extents(id, (old_id, 0))?;
-        let new_extents = self.move_extents(content.from, (id, 0))?;
+        let old_extents = self.move_extents(id, old_id, 0)?;
+        let new_extents = self.move_extents(content.from, id, 0)?;
         self.remove_inode(content.from)?;
         after.content = content.content;
         after.lineage = Some(lineage);
@@ -108,7 +109,7 @@ impl ShardState<'_> {
         };
         let away = if is_kept {
             self.copy_xattrs(id, old_id)?;
-            self.keep_version((old_id, old), place, Some(id))?
+            self.keep_version(old_id, old, place, Some(id))?
         } else {
             let note = shorten(place.name.to_string());
             old.expire(self.steady.plus_ms(TRANSIENT_MS), note);

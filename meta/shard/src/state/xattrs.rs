@@ -1,12 +1,10 @@
 //! Extended attributes of an inode.
 
-use std::ops::ControlFlow;
-
 use eggs_machine::bugs::{Bug, planted};
-use eggs_machine::{Fault, ScanDirection, from_bytes};
+use eggs_machine::{Fault, from_bytes};
 use eggs_proto::{FileTime, InodeId, Refusal, Xattr, XattrName};
 
-use super::{KeyRange, ShardState, StateReader, visit};
+use super::{KeyRange, ShardState, StateReader};
 use crate::keys;
 use crate::records::XattrRecord;
 use crate::result::OpResult;
@@ -19,21 +17,12 @@ impl StateReader<'_> {
 
     /// All extended attributes of an inode, sorted by name. Their number is limited.
     pub(crate) fn xattrs(self, id: InodeId) -> Result<Vec<Xattr>, Fault> {
-        let prefix = keys::inode(id);
-        let range = KeyRange {
-            table: keys::XATTRS,
-            from: prefix.to_vec(),
-            until: keys::after_prefix(&prefix),
-            direction: ScanDirection::Forward,
-        };
-        let mut found = Vec::new();
-        visit(self.store, &range, |key, value| {
+        let range = KeyRange::under(keys::XATTRS, &keys::inode(id));
+        range.read(self.store, usize::MAX, |key, value| {
             let (_, name) = keys::parse_xattr(key)?;
             let XattrRecord(value) = from_bytes(value)?;
-            found.push(Xattr { name, value });
-            Ok::<_, Fault>(ControlFlow::Continue(()))
-        })?;
-        Ok(found)
+            Ok(Xattr { name, value })
+        })
     }
 }
 

@@ -3,9 +3,10 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CommitContent, CommittedFile, ContentChange, DraftFate, DraftTerms, EndDraft, ExtentProofs,
-    GrantedExtent, KeepOld, LastContent, NewContent, NewExtent, SaveDraft, ShardQuery, ShardReply,
+    GrantedExtent, KeepOld, LastContent, NewContent, NewExtent, NewTransient, SaveDraft,
+    ShardQuery, ShardReply,
 };
-use eggs_proto::{Cookie, ExtentBody, ExtentLayout, InodeId, Refusal, Scheme};
+use eggs_proto::{ExtentBody, ExtentLayout, InodeId, Refusal, Scheme};
 
 use super::{Bench, NEW, ROOT, extent_request, name, proofs};
 
@@ -51,15 +52,17 @@ pub(crate) const fn terms(place: EntryName, replaces: Option<InodeId>) -> DraftT
 impl Bench {
     /// A transient file that is going to have these bytes.
     pub(crate) fn inline_content(&mut self, bytes: &[u8]) -> NewContent {
-        let (file, cookie) = self.create_transient();
+        let NewTransient { file, cookie } = self.create_transient();
         let last = LastContent::Inline(bytes.to_vec());
         NewContent { file, cookie, last }
     }
 
     /// A transient file with one extent in blocks, and the proofs for it.
     pub(crate) fn block_content(&mut self) -> NewContent {
-        let (file, cookie) = self.create_transient();
-        let placed = self.add_extent((file, cookie), 0).expect("there is space");
+        let NewTransient { file, cookie } = self.create_transient();
+        let placed = self
+            .add_extent(NewTransient { file, cookie }, 0)
+            .expect("there is space");
         let last = LastContent::Proofs(vec![ExtentProofs {
             offset: 0,
             proofs: proofs(&placed, 6),
@@ -69,8 +72,17 @@ impl Bench {
 
     /// The extent of [`extent_request`], written into the blocks of a new grant.
     pub(crate) fn granted_extent(&mut self) -> GrantedExtent {
-        let (grant, cookie) = self.create_transient();
-        let mut request = extent_request((grant, cookie), 0);
+        let NewTransient {
+            file: grant,
+            cookie,
+        } = self.create_transient();
+        let mut request = extent_request(
+            NewTransient {
+                file: grant,
+                cookie,
+            },
+            0,
+        );
         let (class, scheme) = (request.extent.class, request.extent.layout.scheme);
         let open = NewExtent::grant(class, scheme, Vec::new());
         let real = std::mem::replace(&mut request.extent, open);
@@ -92,7 +104,7 @@ impl Bench {
 
     /// A transient file with one extent in three copies. It is certified with so many of them,
     /// unless that is 0.
-    pub(crate) fn create_copies(&mut self, size: u64, stored: usize) -> (InodeId, Cookie) {
+    pub(crate) fn create_copies(&mut self, size: u64, stored: usize) -> NewTransient {
         let file = self.create_transient();
         let mut request = extent_request(file, 0);
         request.extent.size = size;

@@ -16,10 +16,10 @@ use eggs_proto::shard::{
     ReleaseAction, ReleaseDentry, Replace, ShardChange, ShardQuery, ShardReply, Snapshot,
 };
 use eggs_proto::{
-    BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, Cookie, ExtentLayout, FailureDomainId,
-    InodeId, InodeKind, MacTag, Name, NewAttributes, NodeId, ProcessRole, Refusal, RequestId,
-    Scheme, ServiceKey, ServiceState, ShardId, Statement, StorageClass, Time, TransactionId,
-    decode, encode,
+    BlockServiceId, BlockServiceInfo, Checksum, ClusterMap, ExtentLayout, FailureDomainId, InodeId,
+    InodeKind, MacTag, Name, NewAttributes, NodeId, ProcessRole, Refusal, RequestId, Scheme,
+    ServiceKey, ServiceState, ShardId, Statement, StorageClass, Time, TransactionId, decode,
+    encode,
 };
 
 use crate::invariants::check;
@@ -364,30 +364,32 @@ impl Bench {
         dir
     }
 
-    pub(crate) fn create_transient(&mut self) -> (InodeId, Cookie) {
+    pub(crate) fn create_transient(&mut self) -> NewTransient {
         let change = CreateTransient {
             dir: ROOT,
             attributes: NEW,
             note: "note".into(),
         };
         match self.change(change) {
-            Ok(ShardReply::Transient(NewTransient { file, cookie })) => (file, cookie),
+            Ok(ShardReply::Transient(NewTransient { file, cookie })) => {
+                NewTransient { file, cookie }
+            }
             other => panic!("{other:?}"),
         }
     }
 
     pub(crate) fn link(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         text: &str,
     ) -> Result<InodeId, Refusal> {
-        self.publish((file, cookie), text, Replace::Files)
+        self.publish(NewTransient { file, cookie }, text, Replace::Files)
     }
 
     /// Publishes a file all of whose extents are certified, in root.
     pub(crate) fn publish(
         &mut self,
-        file: (InodeId, Cookie),
+        file: NewTransient,
         text: &str,
         replace: Replace,
     ) -> Result<InodeId, Refusal> {
@@ -401,7 +403,7 @@ impl Bench {
 
     pub(crate) fn publish_as(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         content: LastContent,
         target: PublishTarget,
     ) -> Result<InodeId, Refusal> {
@@ -469,7 +471,11 @@ impl Bench {
     }
 
     /// Appends three inline bytes.
-    pub(crate) fn add_inline(&mut self, (file, cookie): (InodeId, Cookie), offset: u64) -> Answer {
+    pub(crate) fn add_inline(
+        &mut self,
+        NewTransient { file, cookie }: NewTransient,
+        offset: u64,
+    ) -> Answer {
         self.change(AddInline {
             file,
             cookie,
@@ -481,11 +487,11 @@ impl Bench {
     /// Adds an extent of 100,000 bytes as 4+2.
     pub(crate) fn add_extent(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         offset: u64,
     ) -> Result<Vec<PlacedBlock>, Refusal> {
         match self.change(ShardChange::AddExtent(extent_request(
-            (file, cookie),
+            NewTransient { file, cookie },
             offset,
         )))? {
             ShardReply::Placed(blocks) => Ok(blocks),
@@ -495,7 +501,7 @@ impl Bench {
 
     pub(crate) fn certify(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         offset: u64,
         proofs: Vec<Option<MacTag>>,
     ) -> Answer {
@@ -533,7 +539,10 @@ impl Bench {
 
 pub(crate) const EXTENT_SIZE: u64 = 100_000;
 
-pub(crate) fn extent_request((file, cookie): (InodeId, Cookie), offset: u64) -> AddExtent {
+pub(crate) fn extent_request(
+    NewTransient { file, cookie }: NewTransient,
+    offset: u64,
+) -> AddExtent {
     AddExtent {
         file,
         cookie,

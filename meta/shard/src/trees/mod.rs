@@ -18,8 +18,6 @@ mod references;
 mod round;
 mod schedule;
 
-use std::ops::ControlFlow;
-
 use eggs_machine::{Fault, StoreRead, from_bytes};
 use eggs_proto::shard::ReferenceReport;
 use eggs_proto::tree::{FileWatch, TreeReport};
@@ -27,7 +25,7 @@ use eggs_proto::{InodeId, ShardId, Time};
 
 use crate::keys;
 use crate::records::{InodeRecord, ReferenceRecord};
-use crate::state::{KeyRange, StateReader, TreeDirty, totals_of_file, visit};
+use crate::state::{KeyRange, StateReader, TreeDirty, totals_of_file};
 
 pub use round::{ROUND_MAX, ReportRound, RoundAction, RoundEvent, RoundResult};
 pub use schedule::{GATHER, GATHER_QUOTA, ReportSchedule};
@@ -61,20 +59,14 @@ impl TreeWork {
 pub fn pending(shard: ShardId, store: &dyn StoreRead, limit: usize) -> Result<TreeWork, Fault> {
     let read = StateReader::new(shard, store);
     let mut work = TreeWork::default();
-    let mut dirty = Vec::new();
-    visit(
-        store,
-        &KeyRange::from(keys::TREE_DIRTY, Vec::new()),
-        |key, value| {
-            if dirty.len() == limit {
-                work.more = true;
-                return Ok::<_, Fault>(ControlFlow::Break(()));
-            }
-            let TreeDirty(since) = from_bytes(value)?;
-            dirty.push((keys::parse_inode(key)?, since));
-            Ok(ControlFlow::Continue(()))
-        },
-    )?;
+    // One row beyond the limit shows that another round is needed.
+    let beyond = limit.saturating_add(1);
+    let mut dirty = KeyRange::all(keys::TREE_DIRTY).read(store, beyond, |key, value| {
+        let TreeDirty(since) = from_bytes(value)?;
+        Ok((keys::parse_inode(key)?, since))
+    })?;
+    work.more = dirty.len() > limit;
+    dirty.truncate(limit);
     for (child, version) in dirty {
         // All reports of a file belong to one round, so the last file may exceed the limit.
         if work.reports.len() >= limit {
@@ -100,38 +92,23 @@ pub fn pending(shard: ShardId, store: &dyn StoreRead, limit: usize) -> Result<Tr
             Some(InodeRecord::File(_)) | None => work.gone.push((child, version)),
         }
     }
-    visit(
-        store,
-        &KeyRange::from(keys::TREE_WANTED, Vec::new()),
-        |key, value| {
-            if work.wanted.len() == limit {
-                work.more = true;
-                return Ok::<_, Fault>(ControlFlow::Break(()));
-            }
-            let (dir, file) = keys::parse_tree_child(key)?;
-            let TreeDirty(version) = from_bytes(value)?;
-            work.wanted.push(FileWatch { dir, file, version });
-            Ok(ControlFlow::Continue(()))
-        },
-    )?;
-    visit(
-        store,
-        &KeyRange::from(keys::REFERENCES_DIRTY, Vec::new()),
-        |key, value| {
-            if work.references.len() == limit {
-                work.more = true;
-                return Ok::<_, Fault>(ControlFlow::Break(()));
-            }
-            let (file, reference) = keys::parse_reference(key)?;
-            let ReferenceRecord { named, since } = from_bytes(value)?;
-            work.references.push(ReferenceReport {
-                file,
-                reference,
-                named,
-                version: since,
-            });
-            Ok(ControlFlow::Continue(()))
-        },
-    )?;
+    work.wanted = KeyRange::all(keys::TREE_WANTED).read(store, beyond, |key, value| {
+        let (dir, file) = keys::parse_tree_child(key)?;
+        let TreeDirty(version) = from_bytes(value)?;
+        Ok(FileWatch { dir, file, version })
+    })?;
+    work.references = KeyRange::all(keys::REFERENCES_DIRTY).read(store, beyond, |key, value| {
+        let (file, reference) = keys::parse_reference(key)?;
+        let ReferenceRecord { named, since } = from_bytes(value)?;
+        Ok(ReferenceReport {
+            file,
+            reference,
+            named,
+            version: since,
+        })
+    })?;
+    work.more |= work.wanted.len() > limit || work.references.len() > limit;
+    work.wanted.truncate(limit);
+    work.references.truncate(limit);
     Ok(work)
 }

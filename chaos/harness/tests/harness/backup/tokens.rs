@@ -39,7 +39,7 @@ pub fn move_around(
         }
         let movers = names().enumerate().map(|(number, token)| {
             let (client, dirs) = (&client, &dirs);
-            async move { one(client, dirs, (number, &token), stop, moves).await }
+            async move { one(client, dirs, number, &token, stop, moves).await }
         });
         try_join_all(movers).await.map(drop)
     })
@@ -48,7 +48,8 @@ pub fn move_around(
 async fn one(
     client: &Client,
     dirs: &[InodeId],
-    (number, token): (usize, &str),
+    number: usize,
+    token: &str,
     stop: &AtomicBool,
     moves: &AtomicU64,
 ) -> Result<()> {

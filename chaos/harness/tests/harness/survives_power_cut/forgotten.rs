@@ -38,7 +38,7 @@ fn the_power_of_everything_goes_and_what_was_not_synced_is_forgotten() -> Result
     })?;
     let acknowledged = Acknowledged::default();
     for cut in 0..CUTS {
-        write_until(&cluster, (cut * WRITERS, FILES), &acknowledged, || {
+        write_until(&cluster, cut * WRITERS, FILES, &acknowledged, || {
             machine.cut_power();
             cluster.kill_everything()
         })?;

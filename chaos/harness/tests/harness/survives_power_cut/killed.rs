@@ -10,9 +10,7 @@ use super::{Acknowledged, check, write_until};
 fn a_power_cut_in_the_middle_of_a_copy() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let acknowledged = Acknowledged::default();
-    write_until(&cluster, (0, 40), &acknowledged, || {
-        cluster.kill_everything()
-    })?;
+    write_until(&cluster, 0, 40, &acknowledged, || cluster.kill_everything())?;
     cluster.start_again()?;
     check(&cluster, &acknowledged)
 }

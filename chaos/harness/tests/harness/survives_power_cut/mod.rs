@@ -49,7 +49,8 @@ type Acknowledged = Mutex<Vec<(u64, u64)>>;
 /// survives.
 fn write_until(
     cluster: &TestCluster,
-    (first, more): (u64, usize),
+    first: u64,
+    more: usize,
     acknowledged: &Acknowledged,
     end: impl FnOnce() -> Result<()>,
 ) -> Result<()> {

@@ -4,9 +4,9 @@ use eggs_model::{Entry, File, Piece, Target};
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     CommitContent, ContentChange, DraftFate, DraftTerms, EndDraft, KeepOld, LastContent,
-    NewContent, RenewDraft, Replace, SaveDraft, ShardQuery, ShardReply,
+    NewContent, NewTransient, RenewDraft, Replace, SaveDraft, ShardQuery, ShardReply,
 };
-use eggs_proto::{Cookie, Extent, ExtentBody, InodeId, PAGE_BYTES, Refusal};
+use eggs_proto::{Extent, ExtentBody, InodeId, PAGE_BYTES, Refusal};
 
 use super::{NEW, Outcome, Run};
 use crate::compare::{compare, extents, stat};
@@ -16,7 +16,7 @@ impl Run {
     pub(super) fn commit(
         &mut self,
         file: usize,
-        (new, cookie): (InodeId, Cookie),
+        NewTransient { file: new, cookie }: NewTransient,
         at: &Entry,
         how: ContentWay,
     ) -> (Outcome, Outcome) {
@@ -42,7 +42,7 @@ impl Run {
             mtime: None,
         };
         if !matches!(how, ContentWay::Append { .. }) {
-            let proved = self.prove((new, cookie));
+            let proved = self.prove(NewTransient { file: new, cookie });
             if proved.0.is_err() {
                 return proved;
             }
@@ -74,10 +74,10 @@ impl Run {
                     place,
                     keep,
                 };
-                self.replace((file, new), at, |run| run.change(commit(change)))
+                self.replace(file, new, at, |run| run.change(commit(change)))
             }
             ContentWay::Draft { replaces, fate } => {
-                self.draft(content, (at, replaces.then_some(file)), fate)
+                self.draft(content, at, replaces.then_some(file), fate)
             }
         };
         // Its number may come back as that of replaced content.
@@ -90,7 +90,8 @@ impl Run {
     fn draft(
         &mut self,
         content: NewContent,
-        (at, replaces): (&Entry, Option<InodeId>),
+        at: &Entry,
+        replaces: Option<InodeId>,
         fate: DraftFate,
     ) -> (Outcome, Outcome) {
         let NewContent { file, cookie, .. } = content;
@@ -140,7 +141,7 @@ impl Run {
             })
         };
         match (fate, replaces) {
-            (DraftFate::Show, Some(replaced)) => self.replace((replaced, file), at, end),
+            (DraftFate::Show, Some(replaced)) => self.replace(replaced, file, at, end),
             (DraftFate::Show, None) => {
                 (end(self), self.model.publish(file, false, &named).map(drop))
             }
@@ -151,7 +152,7 @@ impl Run {
                     panic!("a draft is transient");
                 };
                 if self.model.keeps(at.dir, &content) {
-                    self.model.kept(at, (file, file), content);
+                    self.model.kept(at, file, file, content);
                 } else {
                     self.model.scrap(file).unwrap();
                     self.destroy(file);
@@ -164,7 +165,8 @@ impl Run {
     /// Replaces content in the model, while `act` does so in the shard.
     fn replace(
         &mut self,
-        (file, new): (InodeId, InodeId),
+        file: InodeId,
+        new: InodeId,
         at: &Entry,
         act: impl FnOnce(&mut Self) -> Outcome,
     ) -> (Outcome, Outcome) {
@@ -199,7 +201,7 @@ impl Run {
                 .sum(),
         );
         if self.model.keeps(at.dir, &content) {
-            self.model.kept(at, (file, old), content);
+            self.model.kept(at, file, old, content);
         } else {
             self.dropped.push(old);
         }

@@ -5,10 +5,11 @@ use crate::cluster::proof_of;
 use crate::compare::{extents, stat};
 use eggs_model::File;
 use eggs_proto::shard::{
-    CertifyExtent, ConvertExtent, CreateWithExtent, NewExtent, ScrapTransient, StartedFile,
+    CertifyExtent, ConvertExtent, CreateWithExtent, NewExtent, NewTransient, ScrapTransient,
+    StartedFile,
 };
 use eggs_proto::{
-    Attributes, Checksum, Cookie, Extent, ExtentLayout, InodeId, Refusal, Scheme, StorageClass,
+    Attributes, Checksum, Extent, ExtentLayout, InodeId, Refusal, Scheme, StorageClass,
 };
 
 const COPIES: Scheme = Scheme { data: 1, parity: 2 };
@@ -27,7 +28,10 @@ impl Run {
             return (Err(Refusal::Unsupported), Err(Refusal::Unsupported));
         }
         let checksums = vec![Checksum(u64::from(which)); COPIES.blocks()];
-        let (scratch, cookie) = self.encode_anew(old.size, &checksums, which.is_multiple_of(4));
+        let NewTransient {
+            file: scratch,
+            cookie,
+        } = self.encode_anew(old.size, &checksums, which.is_multiple_of(4));
         let dir = self.model.holders(file).pop_first().unwrap();
         let before = stat(&self.cluster, file).unwrap();
         let seen = blocks.iter().map(|block| block.block);
@@ -45,7 +49,7 @@ impl Run {
             _ => {
                 let covered = sharers.iter().filter(|(_, extent)| extent.size <= old.size);
                 let places: Vec<_> = covered.map(|(id, extent)| (*id, extent.offset)).collect();
-                self.model.convert((dir, file), &places, &checksums);
+                self.model.convert(dir, file, &places, &checksums);
                 Ok(())
             }
         };
@@ -81,7 +85,7 @@ impl Run {
         size: u64,
         checksums: &[Checksum],
         lacks_block: bool,
-    ) -> (InodeId, Cookie) {
+    ) -> NewTransient {
         let started = self.cluster.change(CreateWithExtent {
             dir: InodeId::ROOT,
             attributes: NEW,
@@ -111,6 +115,6 @@ impl Run {
             proofs,
         };
         assert_eq!(self.change(certify), Ok(()));
-        (file, cookie)
+        NewTransient { file, cookie }
     }
 }

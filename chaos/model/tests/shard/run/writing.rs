@@ -11,7 +11,7 @@ use eggs_proto::shard::{
     Publish, PublishTarget, Replace, ReplaceBlocks, ReserveName, ScrapTransient, ShardChange as C,
     ShardReply, ShareExtents, StartedFile,
 };
-use eggs_proto::{Checksum, Cookie, ExtentLayout, InodeId, StorageClass};
+use eggs_proto::{Checksum, ExtentLayout, InodeId, StorageClass};
 
 impl Run {
     pub(super) fn start(&mut self, dir: InodeId) -> (Outcome, Outcome) {
@@ -69,11 +69,11 @@ impl Run {
     /// Shows the proofs of all pending extents and publishes, in one request.
     pub(super) fn prove_and_publish(
         &mut self,
-        file: (InodeId, Cookie),
+        file: NewTransient,
         at: Entry,
         becomes: Becomes,
     ) -> (Outcome, Outcome) {
-        let range = (file.0, 0)..=(file.0, u64::MAX);
+        let range = (file.file, 0)..=(file.file, u64::MAX);
         if self.unproved.range(range.clone()).count() > eggs_proto::CERTIFY_EXTENTS_MAX {
             return self.prove(file); // more than one request may show
         }
@@ -94,17 +94,17 @@ impl Run {
             proofs: blocks.iter().map(|block| Some(proof_of(block))).collect(),
         });
         let certify = certify.collect();
-        let expected = self.model.publish(file.0, true, &target).map(drop);
+        let expected = self.model.publish(file.file, true, &target).map(drop);
         let real = self.publish(file, certify, target);
         if real.is_ok() {
-            self.unproved.retain(|at, _| at.0 != file.0);
+            self.unproved.retain(|at, _| at.0 != file.file);
         }
         (real, expected)
     }
 
     fn publish(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         certify: Vec<ExtentProofs>,
         target: Target,
     ) -> Outcome {
@@ -131,7 +131,7 @@ impl Run {
 
     pub(super) fn reserve_name(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         at: Entry,
     ) -> (Outcome, Outcome) {
         let expected = self.model.reserve_name(file, &at);
@@ -146,7 +146,7 @@ impl Run {
 
     pub(super) fn append(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         kind: u8,
     ) -> (Outcome, Outcome) {
         let offset = self.model.files.get(&file).map_or(0, File::size);
@@ -206,7 +206,7 @@ impl Run {
     /// Appends the extents of one of the published files that have blocks.
     pub(super) fn share(
         &mut self,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         from: usize,
     ) -> (Outcome, Outcome) {
         let has_blocks = |file: &File| match file {
@@ -238,7 +238,10 @@ impl Run {
 
     /// Writes the blocks of a file, replacing one first, and certifies its extents; one in three
     /// lacks a block.
-    pub(super) fn prove(&mut self, (file, cookie): (InodeId, Cookie)) -> (Outcome, Outcome) {
+    pub(super) fn prove(
+        &mut self,
+        NewTransient { file, cookie }: NewTransient,
+    ) -> (Outcome, Outcome) {
         let expected = self.model.prove(file);
         let range = (file, 0)..=(file, u64::MAX);
         let pending: Vec<_> = self.unproved.range(range).map(|(at, _)| at.1).collect();
@@ -271,7 +274,10 @@ impl Run {
         (real, expected)
     }
 
-    pub(super) fn scrap(&mut self, (file, cookie): (InodeId, Cookie)) -> (Outcome, Outcome) {
+    pub(super) fn scrap(
+        &mut self,
+        NewTransient { file, cookie }: NewTransient,
+    ) -> (Outcome, Outcome) {
         let expected = self.model.scrap(file);
         let real = self.change(ScrapTransient { file, cookie });
         if real.is_ok() {
@@ -294,12 +300,12 @@ impl Run {
 
     pub(super) fn link(
         &mut self,
-        file: (InodeId, Cookie),
+        file: NewTransient,
         at: Entry,
         replace: Replace,
     ) -> (Outcome, Outcome) {
         let target = Target::Name(at, replace);
-        let expected = self.model.publish(file.0, false, &target).map(drop);
+        let expected = self.model.publish(file.file, false, &target).map(drop);
         let real = self.publish(file, Vec::new(), target);
         (real, expected)
     }

@@ -64,7 +64,8 @@ fn survivors(seed: u64) -> World {
 fn set_parent(
     world: &mut World,
     dir: InodeId,
-    (known, parent): (Option<InodeId>, Option<InodeId>),
+    known: Option<InodeId>,
+    parent: Option<InodeId>,
 ) -> bool {
     let answer = world.command(&CdcCommand::RepairParent { dir, known, parent });
     answer == CdcAnswer::Repaired(Ok(()))
@@ -75,7 +76,7 @@ fn take(world: &mut World, step: RepairStep) -> bool {
     let (shard, change): (_, ShardChange) = match step {
         RepairStep::Shard(repair) => (repair.shard(), ShardChange::Repair(repair)),
         RepairStep::Parent { dir, known, parent } => {
-            return set_parent(world, dir, (known, parent));
+            return set_parent(world, dir, known, parent);
         }
         RepairStep::Adopt {
             inode,
@@ -91,7 +92,7 @@ fn take(world: &mut World, step: RepairStep) -> bool {
                     known: stored,
                     parent: dir,
                 };
-                if !set_parent(world, inode, (known, Some(dir)))
+                if !set_parent(world, inode, known, Some(dir))
                     || !take(world, RepairStep::Shard(repair))
                 {
                     return false;

@@ -168,19 +168,19 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         assert_eq!(
-            set(&mut bench, file.0, "user.a", b"1", XattrMode::Set),
+            set(&mut bench, file.file, "user.a", b"1", XattrMode::Set),
             DONE
         );
         bench
             .change(ScrapTransient {
-                file: file.0,
-                cookie: file.1,
+                file: file.file,
+                cookie: file.cookie,
             })
             .unwrap();
-        assert_eq!(bench.destroy(file.0), Ok(1));
-        assert_eq!(get(&bench, file.0, "user.a"), Err(Refusal::NotFound));
-        assert_eq!(list(&bench, file.0), Err(Refusal::NotFound));
-        let late = set(&mut bench, file.0, "user.a", b"1", XattrMode::Set);
+        assert_eq!(bench.destroy(file.file), Ok(1));
+        assert_eq!(get(&bench, file.file, "user.a"), Err(Refusal::NotFound));
+        assert_eq!(list(&bench, file.file), Err(Refusal::NotFound));
+        let late = set(&mut bench, file.file, "user.a", b"1", XattrMode::Set);
         assert_eq!(late, Err(Refusal::NotFound));
         let elsewhere = directory_id(ShardId(9), 1);
         let wrong = set(&mut bench, elsewhere, "user.a", b"", XattrMode::Set);

@@ -8,10 +8,9 @@ use eggs_proto::shard::{CollectSnapshot, SnapshotKey};
 use eggs_proto::{InodeId, Refusal};
 
 use crate::operation::{Growth, Operation, PeerRole};
-use crate::ops::write::create_transient::shorten;
 use crate::records::{FileLifecycle, SnapshotRecord};
 use crate::result::OpResult;
-use crate::state::{OpenDirectory, References, ShardState};
+use crate::state::{OpenDirectory, References, ShardState, shorten};
 
 impl Operation for CollectSnapshot {
     type Decision = ();
@@ -82,8 +81,9 @@ fn release(state: &mut ShardState<'_>, key: &SnapshotKey, inode: InodeId) -> OpR
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        BeginCollect, CollectSnapshot, CreateSymlink, LockDentry, LockPurpose, ReleaseAction,
-        ReleaseDentry, RenameDentry, Replace, ShardChange, ShardReply, Snapshot, UnlinkFile,
+        BeginCollect, CollectSnapshot, CreateSymlink, LockDentry, LockPurpose, NewTransient,
+        ReleaseAction, ReleaseDentry, RenameDentry, Replace, ShardChange, ShardReply, Snapshot,
+        UnlinkFile,
     };
     use eggs_proto::{Cookie, InodeKind, ShardId};
 
@@ -120,7 +120,13 @@ mod tests {
         let again = collect(&mut bench, &snapshots[0]);
         assert_eq!(again, Err(Refusal::NoSnapshot));
         assert_eq!(bench.snapshots(ROOT), []);
-        let linked = bench.link((file, Cookie(0)), "c");
+        let linked = bench.link(
+            NewTransient {
+                file,
+                cookie: Cookie(0),
+            },
+            "c",
+        );
         assert_eq!(linked, Err(Refusal::BadCookie));
         assert_eq!(bench.destroy(file), Ok(1));
         assert_eq!(bench.garbage().len(), 6);

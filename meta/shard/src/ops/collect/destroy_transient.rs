@@ -39,7 +39,7 @@ impl Operation for DestroyTransient {
         if let Some(terms) = transient.draft.take()
             && !planted(Bug::DraftDestroyed)
         {
-            return end_draft(state, (self.file, file), &terms);
+            return end_draft(state, self.file, file, &terms);
         }
         transient.cookie = None;
         state.free_reserved(self.file, transient)?;
@@ -56,14 +56,15 @@ impl Operation for DestroyTransient {
 /// Ends a draft whose owner is silent. The job is not finished if the draft is abandoned now.
 fn end_draft(
     state: &mut ShardState<'_>,
-    (id, file): (InodeId, FileRecord),
+    id: InodeId,
+    file: FileRecord,
     terms: &DraftTerms,
 ) -> OpResult<JobProgress> {
     let fate = match terms.at_deadline {
         DraftFate::Show if state.obstacle(id, terms)?.is_none() => DraftFate::Show,
         DraftFate::Show | DraftFate::SetAside => DraftFate::SetAside,
     };
-    let ended = state.end_draft((id, file), terms, fate)?;
+    let ended = state.end_draft(id, file, terms, fate)?;
     Ok(JobProgress {
         finished: ended.away != Some(id),
     })
@@ -97,7 +98,7 @@ fn destroy_tail(state: &mut ShardState<'_>, id: InodeId, file: &mut FileRecord) 
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::ScrapTransient;
+    use eggs_proto::shard::{NewTransient, ScrapTransient};
 
     use super::*;
     use crate::testing::{Bench, EXTENT_SIZE, proofs};
@@ -105,14 +106,16 @@ mod tests {
     #[test]
     fn all_blocks_go_to_the_garbage_a_bounded_number_at_a_time() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         let mut blocks = 0;
         for n in 0..130 {
-            let placed = bench.add_extent((file, cookie), n * EXTENT_SIZE).unwrap();
+            let placed = bench
+                .add_extent(NewTransient { file, cookie }, n * EXTENT_SIZE)
+                .unwrap();
             if n % 2 == 0 {
                 let proofs = proofs(&placed, 6);
                 bench
-                    .certify((file, cookie), n * EXTENT_SIZE, proofs)
+                    .certify(NewTransient { file, cookie }, n * EXTENT_SIZE, proofs)
                     .unwrap();
             }
             blocks += placed.len() as u64;

@@ -56,7 +56,8 @@ impl Operation for GarbageErased {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        ErasedBlock, GarbageBlock, GarbageErased, ScrapTransient, ShardQuery, ShardReply,
+        ErasedBlock, GarbageBlock, GarbageErased, NewTransient, ScrapTransient, ShardQuery,
+        ShardReply,
     };
     use eggs_proto::{Refusal, Statement};
 
@@ -79,8 +80,8 @@ mod tests {
     #[test]
     fn garbage_is_forgotten_when_its_erasure_is_proved() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
-        bench.add_extent((file, cookie), 0).unwrap();
+        let NewTransient { file, cookie } = bench.create_transient();
+        bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
         bench.change(ScrapTransient { file, cookie }).unwrap();
         bench.destroy(file).unwrap();
         let blocks = bench.garbage();

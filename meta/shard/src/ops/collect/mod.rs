@@ -5,7 +5,7 @@
 
 mod advance_time;
 mod begin_collect;
-pub(crate) mod collect_snapshot;
+pub(super) mod collect_snapshot;
 mod destroy_transient;
 mod drop_reference;
 mod garbage_erased;

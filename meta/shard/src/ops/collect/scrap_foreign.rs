@@ -39,7 +39,8 @@ impl Operation for ScrapForeign {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        LockDentry, LockPurpose, ReleaseAction, ReleaseDentry, ScrapForeign, ShardReply,
+        LockDentry, LockPurpose, NewTransient, ReleaseAction, ReleaseDentry, ScrapForeign,
+        ShardReply,
     };
     use eggs_proto::{InodeId, InodeKind, ShardId};
 
@@ -79,7 +80,7 @@ mod tests {
     #[test]
     fn what_is_being_written_or_elsewhere_is_left_alone() {
         let mut bench = Bench::new();
-        let (inode, _) = bench.create_transient();
+        let NewTransient { file: inode, .. } = bench.create_transient();
         let refused = bench.serve(ScrapForeign { inode });
         assert_eq!(refused, Err(Refusal::NoSnapshot));
         let inode = InodeId::new(InodeKind::File, ShardId(3), 1);

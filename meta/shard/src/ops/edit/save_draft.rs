@@ -35,7 +35,7 @@ impl Operation for SaveDraft {
                 state.give_up_extent(id, &record)?;
             }
             open.transient.pending_extents = 0;
-            state.move_extents(new.from, (id, 0))?;
+            state.move_extents(new.from, id, 0)?;
             state.remove_inode(new.from)?;
             new.content
         };

@@ -36,7 +36,7 @@ impl Operation for SetLocks {
         if self.continues && !row.iter().any(is_own) {
             return Err(Refusal::Expired.into());
         }
-        let conflict = read.lock_conflict((file, client), &self.locks, state.steady)?;
+        let conflict = read.lock_conflict(file, client, &self.locks, state.steady)?;
         if conflict.is_some() && !planted(Bug::ConflictingLockGranted) {
             return Ok(conflict);
         }

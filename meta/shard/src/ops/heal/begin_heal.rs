@@ -346,7 +346,7 @@ mod tests {
         let mut bench = Bench::new();
         let transient = bench.create_transient();
         bench.add_extent(transient, 0).unwrap();
-        let refused = bench.serve(begin_change(&bench, transient.0, &[1]));
+        let refused = bench.serve(begin_change(&bench, transient.file, &[1]));
         assert_eq!(refused, Err(Refusal::Changed));
         let file = bench.create_big_file("a");
         let change = begin_change(&bench, file, &[1]);

@@ -120,10 +120,10 @@ fn check_distinct(blocks: &[ExtentBlock]) -> OpResult<()> {
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{
-        BeginHeal, CollectSnapshot, FinishHeal, PlacedBlock, Replace, ReserveName, ShardChange,
-        ShardQuery, ShardReply, ShareExtents, StartedFile, UnlinkFile,
+        BeginHeal, CollectSnapshot, FinishHeal, NewTransient, PlacedBlock, Replace, ReserveName,
+        ShardChange, ShardQuery, ShardReply, ShareExtents, StartedFile, UnlinkFile,
     };
-    use eggs_proto::{BlockServiceId, Cookie, MacTag, TRANSIENT_MS};
+    use eggs_proto::{BlockServiceId, MacTag, TRANSIENT_MS};
 
     use super::*;
     use crate::testing::{Bench, ROOT, map_of, name, proof, proofs};
@@ -145,7 +145,7 @@ mod tests {
     }
 
     struct Begun {
-        scratch: (InodeId, Cookie),
+        scratch: NewTransient,
         target: HealTarget,
         placed: Vec<PlacedBlock>,
     }
@@ -166,7 +166,7 @@ mod tests {
         };
         target.indexes = blocks.iter().map(|block| block.index).collect();
         Begun {
-            scratch: (file, cookie),
+            scratch: NewTransient { file, cookie },
             target,
             placed: blocks,
         }
@@ -174,8 +174,8 @@ mod tests {
 
     fn finish(begun: &Begun, proofs: Vec<Option<MacTag>>) -> ShardChange {
         ShardChange::FinishHeal(FinishHeal {
-            scratch: begun.scratch.0,
-            cookie: begun.scratch.1,
+            scratch: begun.scratch.file,
+            cookie: begun.scratch.cookie,
             target: begun.target.clone(),
             proofs,
         })
@@ -230,8 +230,8 @@ mod tests {
         let file = bench.create_big_file("a");
         let begun = begin(&mut bench, file, &[4]);
         let reserve = ReserveName {
-            file: begun.scratch.0,
-            cookie: begun.scratch.1,
+            file: begun.scratch.file,
+            cookie: begun.scratch.cookie,
             dir: ROOT,
             name: name("b"),
         };
@@ -247,8 +247,8 @@ mod tests {
         let file = bench.create_big_file("a");
         let copy = bench.create_transient();
         let share = ShardChange::ShareExtents(ShareExtents {
-            file: copy.0,
-            cookie: copy.1,
+            file: copy.file,
+            cookie: copy.cookie,
             offset: 0,
             from: file,
             version: file,
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!(bench.serve(finish(&begun, proofs)), Ok(ShardReply::Done));
         let healed = blocks(&bench, file);
         assert_eq!(healed[4].service, begun.placed[0].facts.service);
-        assert_eq!(blocks(&bench, copy.0), healed);
+        assert_eq!(blocks(&bench, copy.file), healed);
         assert_eq!(bench.garbage().len(), 1);
     }
 
@@ -296,7 +296,7 @@ mod tests {
         let late = bench.serve(finish(&first, a));
         assert_eq!(late, Err(Refusal::Changed));
         bench.wait_ms(TRANSIENT_MS);
-        bench.destroy(first.scratch.0).unwrap();
+        bench.destroy(first.scratch.file).unwrap();
         assert_eq!(bench.garbage().len(), 3);
     }
 

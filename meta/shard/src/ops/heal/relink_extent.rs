@@ -42,7 +42,7 @@ impl Operation for RelinkExtent {
         state.count_relink()?;
         match self.content {
             FoundContent::Copy { scratch, cookie } => {
-                let copy = take_copy(state, (scratch, cookie), old.extent.size)?;
+                let copy = take_copy(state, scratch, cookie, old.extent.size)?;
                 replace_body(state, self.file, &old, &copy)
             }
             FoundContent::Blocks {
@@ -120,7 +120,8 @@ fn destroy(state: &mut ShardState<'_>, id: InodeId) -> OpResult<()> {
 /// Removes a transient file, and returns its only extent.
 fn take_copy(
     state: &mut ShardState<'_>,
-    (id, cookie): (InodeId, Cookie),
+    id: InodeId,
+    cookie: Cookie,
     size: u64,
 ) -> OpResult<ExtentRecord> {
     let mut scratch = OpenTransient::open(state, id, cookie)?;

@@ -37,7 +37,7 @@ impl Operation for DiscardVersion {
             && dir.occupant(state, &self.name)?.is_none()
         {
             dir.record.accepts_entries()?;
-            restore_snapshot(state, &mut dir, (&key, record), &self.name)?;
+            restore_snapshot(state, &mut dir, &key, record, &self.name)?;
             changes_name = true;
         }
         if changes_name {

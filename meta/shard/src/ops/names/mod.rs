@@ -4,8 +4,8 @@
 
 mod add_name;
 mod discard_version;
-pub(crate) mod mark_deleted;
+pub(super) mod mark_deleted;
 mod rename;
 mod symlink;
-pub(crate) mod undelete;
+pub(super) mod undelete;
 mod unlink;

@@ -33,7 +33,7 @@ impl Operation for UndeleteFile {
             return Err(Refusal::NeedsCoordinator.into());
         }
         dir.replace_existing(state, &self.name, self.replace)?;
-        restore_snapshot(state, &mut dir, (&self.key, snapshot), &self.name)?;
+        restore_snapshot(state, &mut dir, &self.key, snapshot, &self.name)?;
         dir.close(state)?;
         Ok(NewDentry {
             inode: self.inode,
@@ -46,7 +46,8 @@ impl Operation for UndeleteFile {
 pub(crate) fn restore_snapshot(
     state: &mut ShardState<'_>,
     dir: &mut OpenDirectory,
-    (key, snapshot): (&SnapshotKey, SnapshotRecord),
+    key: &SnapshotKey,
+    snapshot: SnapshotRecord,
     name: &Name,
 ) -> OpResult<()> {
     dir.set_snapshot(state, key, None)?;

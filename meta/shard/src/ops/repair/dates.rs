@@ -52,8 +52,9 @@ pub(super) fn of_name(state: &mut ShardState<'_>, dir: InodeId, name: &Name) -> 
     }
     let first_future = future_dates(state).limit().plus_ms(1);
     let mut versions = state.read().last_versions(dir, name, first_future)?;
-    let (mut count, range) = (0, (first_future, Time(u64::MAX), ScanDirection::Forward));
-    versions.extend(state.read().versions_until(dir, name, range, |_, _| {
+    let (mut count, range) = (0, first_future..Time(u64::MAX));
+    let (read, direction) = (state.read(), ScanDirection::Forward);
+    versions.extend(read.versions_until(dir, name, range, direction, |_, _| {
         count += 1;
         count == VERSIONS_MAX
     })?);
@@ -104,7 +105,7 @@ fn plan_moves(
 #[cfg(test)]
 mod tests {
     use eggs_proto::audit::ShardRepair;
-    use eggs_proto::shard::{DestroyTransient, ShardChange, ShardQuery, UnlinkFile};
+    use eggs_proto::shard::{DestroyTransient, NewTransient, ShardChange, ShardQuery, UnlinkFile};
     use eggs_proto::{CERTIFICATE_MS, FileTime};
 
     use super::*;
@@ -128,13 +129,13 @@ mod tests {
     #[test]
     fn a_jump_of_the_date_moves_no_deadline() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         for ahead_ms in [2 * DAY_MS, 0] {
             bench.date_ahead_ms = ahead_ms;
             let early = bench.serve(DestroyTransient { file });
             assert_eq!(early, Err(Refusal::Changed));
         }
-        let placed = bench.add_extent((file, cookie), 0).unwrap();
+        let placed = bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
         assert_eq!(placed[0].expiry, bench.now.plus_ms(CERTIFICATE_MS));
         let fresh = bench.create_file("b");
         assert_eq!(bench.stat(fresh).unwrap().mtime, FileTime::from(bench.now));

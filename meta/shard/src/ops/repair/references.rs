@@ -1,16 +1,14 @@
 //! Makes the references to a cross-linked file equal to the names on other shards that have one.
 //! Only an audit can know these names. The file never expires by this.
 
-use std::ops::ControlFlow;
-
-use eggs_machine::{Fault, Scan, ScanDirection, from_bytes};
+use eggs_machine::{Fault, from_bytes};
 use eggs_proto::audit::ForeignName;
 use eggs_proto::{InodeId, InvalidArgument, LINKS_MAX, ReferenceId, Refusal};
 
 use crate::keys;
 use crate::records::{FileLifecycle, ReferenceRecord};
 use crate::result::OpResult;
-use crate::state::{References, ShardState};
+use crate::state::{KeyRange, References, ShardState};
 
 pub(super) fn set(
     state: &mut ShardState<'_>,
@@ -63,18 +61,8 @@ fn stored(
     state: &ShardState<'_>,
     id: InodeId,
 ) -> Result<Vec<(ReferenceId, ReferenceRecord)>, Fault> {
-    let ends = [0, u64::MAX].map(|number| keys::reference(id, ReferenceId(number)));
-    let scan = Scan {
-        table: keys::REFERENCES,
-        from: &ends[0],
-        until: Some(&ends[1]),
-        direction: ScanDirection::Forward,
-    };
-    let mut rows = Vec::new();
-    state.read().store.scan(scan, &mut |key, value| {
-        rows.push((keys::parse_reference(key), from_bytes(value)));
-        ControlFlow::Continue(())
-    })?;
-    let rows = rows.into_iter();
-    rows.map(|(key, record)| Ok((key?.1, record?))).collect()
+    let range = KeyRange::under(keys::REFERENCES, &keys::inode(id));
+    range.read(state.read().store, usize::MAX, |key, value| {
+        Ok((keys::parse_reference(key)?.1, from_bytes(value)?))
+    })
 }

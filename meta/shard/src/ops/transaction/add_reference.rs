@@ -97,7 +97,7 @@ mod tests {
     const DONE: Answer = Ok(ShardReply::Done);
     const ELSEWHERE: InodeId = InodeId::new(InodeKind::Directory, ShardId(9), 1);
 
-    fn add(bench: &mut Bench, file: InodeId, (dir, text): (InodeId, &str), by: u64) -> Answer {
+    fn add(bench: &mut Bench, file: InodeId, dir: InodeId, text: &str, by: u64) -> Answer {
         bench.serve(AddReference {
             file,
             source: EntryName {
@@ -136,7 +136,7 @@ mod tests {
         };
         assert_eq!(bench.serve(release.clone()), Err(Refusal::NotFound));
         for _ in 0..2 {
-            assert_eq!(add(&mut bench, file, (ROOT, "a"), T1.0), DONE);
+            assert_eq!(add(&mut bench, file, ROOT, "a", T1.0), DONE);
         }
         for _ in 0..2 {
             assert_eq!(bench.serve(release.clone()), DONE);
@@ -162,7 +162,7 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         for by in 1..=3 {
-            assert_eq!(add(&mut bench, file, (ROOT, "a"), by), DONE);
+            assert_eq!(add(&mut bench, file, ROOT, "a", by), DONE);
         }
         let report = |by, named, version| {
             let report = ReferenceReport {
@@ -206,8 +206,8 @@ mod tests {
             // The file would have to be on the other shard already.
             ((ELSEWHERE, "a"), Refusal::Locked),
         ];
-        for (source, refusal) in cases {
-            assert_eq!(add(&mut bench, file, source, 1), Err(refusal));
+        for ((dir, text), refusal) in cases {
+            assert_eq!(add(&mut bench, file, dir, text, 1), Err(refusal));
         }
         let lock = LockDentry {
             dir: ROOT,
@@ -216,8 +216,8 @@ mod tests {
             transaction: T2,
         };
         bench.serve(lock).unwrap();
-        let locked = add(&mut bench, other, (ROOT, "b"), 1);
+        let locked = add(&mut bench, other, ROOT, "b", 1);
         assert_eq!(locked, Err(Refusal::Locked));
-        assert_eq!(add(&mut bench, other, (ROOT, "b"), T2.0), DONE);
+        assert_eq!(add(&mut bench, other, ROOT, "b", T2.0), DONE);
     }
 }

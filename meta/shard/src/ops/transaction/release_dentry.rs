@@ -149,7 +149,7 @@ fn remove(
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{LockDentry, LockPurpose, Replace, ShardReply};
+    use eggs_proto::shard::{LockDentry, LockPurpose, NewTransient, Replace, ShardReply};
     use eggs_proto::{InodeId, InodeKind, Refusal};
 
     use super::*;
@@ -267,7 +267,7 @@ mod tests {
     #[test]
     fn a_name_is_not_set_to_a_file_of_this_shard_that_is_not_linked() {
         let mut bench = Bench::new();
-        let (inode, _) = bench.create_transient();
+        let NewTransient { file: inode, .. } = bench.create_transient();
         lock_target(&mut bench, ROOT, "a", Replace::Never);
         let set = ReleaseDentry {
             dir: ROOT,

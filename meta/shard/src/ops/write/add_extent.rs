@@ -170,7 +170,7 @@ mod tests {
         assert_eq!(names.len(), 6);
         let expiry = bench.now.plus_ms(CERTIFICATE_MS);
         assert!(placed.iter().all(|block| block.expiry == expiry));
-        let stat = bench.stat(file.0).unwrap();
+        let stat = bench.stat(file.file).unwrap();
         assert_eq!((stat.size, stat.physical_bytes), (EXTENT_SIZE, 6 * 28672));
     }
 
@@ -197,7 +197,7 @@ mod tests {
         bench.map = map_of(5);
         let placed = bench.add_extent(file, 0).unwrap();
         assert_eq!(placed.len(), 5);
-        let ExtentBody::Blocks { blocks, .. } = &bench.extents(file.0)[0].body else {
+        let ExtentBody::Blocks { blocks, .. } = &bench.extents(file.file)[0].body else {
             panic!("no blocks");
         };
         assert_eq!(blocks[5].state, BlockState::Missing);
@@ -250,7 +250,7 @@ mod tests {
         };
         bench.certify(file, EXTENT_SIZE, proofs(&next, 6)).unwrap();
         bench.link(file, "a").unwrap();
-        assert_eq!(bench.stat(file.0).unwrap().size, 2 * EXTENT_SIZE);
+        assert_eq!(bench.stat(file.file).unwrap().size, 2 * EXTENT_SIZE);
     }
 
     #[test]

@@ -31,7 +31,7 @@ impl Operation for AddHole {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{AddHole, ShardReply};
+    use eggs_proto::shard::{AddHole, NewTransient, ShardReply};
     use eggs_proto::{ExtentProblem, FILE_BYTES_MAX, InvalidArgument, Refusal};
 
     use crate::testing::{Answer, Bench};
@@ -40,7 +40,7 @@ mod tests {
     fn holes_may_be_as_large_as_a_file_and_many_of_them_overflow_nothing() {
         let mut bench = Bench::new();
         for _ in 0..20 {
-            let (file, cookie) = bench.create_transient();
+            let NewTransient { file, cookie } = bench.create_transient();
             let mut add = |offset, size| -> Answer {
                 bench.change(AddHole {
                     file,

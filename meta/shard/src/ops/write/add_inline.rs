@@ -39,7 +39,7 @@ pub(crate) fn check_size(bytes: usize) -> Result<(), Refusal> {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{AddInline, ShardReply};
+    use eggs_proto::shard::{AddInline, NewTransient, ShardReply};
     use eggs_proto::{ExtentProblem, INLINE_BYTES_MAX, Refusal};
 
     use crate::testing::{Answer, Bench};
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn inline_content_is_appended_at_the_end_and_within_its_limit() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         let mut add = |offset, bytes: usize| -> Answer {
             bench.change(AddInline {
                 file,

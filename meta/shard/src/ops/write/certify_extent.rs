@@ -194,7 +194,7 @@ mod tests {
         assert_eq!(garbage.len(), 1);
         assert_eq!(garbage[0].facts, placed[5].facts);
         assert_eq!(garbage[0].write_expiry, placed[5].expiry);
-        assert_eq!(bench.stat(file.0).unwrap().physical_bytes, 6 * 28672);
+        assert_eq!(bench.stat(file.file).unwrap().physical_bytes, 6 * 28672);
     }
 
     #[test]
@@ -228,8 +228,8 @@ mod tests {
         let before = bench.store.clone();
         let placed = bench.add_extent(file, 0).unwrap();
         let change = ShardChange::CertifyExtent(CertifyExtent {
-            file: file.0,
-            cookie: file.1,
+            file: file.file,
+            cookie: file.cookie,
             offset: 0,
             proofs: proofs(&placed, 6),
         });

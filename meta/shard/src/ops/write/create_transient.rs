@@ -7,10 +7,7 @@ use crate::operation::{Growth, Operation, PeerRole};
 use crate::prepare::PrepareContext;
 use crate::records::{CommonAttributes, TransientState};
 use crate::result::OpResult;
-use crate::state::{OpenTransient, ShardState, StateReader};
-
-/// The largest size of a note, in bytes. The rest is cut off.
-const NOTE_BYTES_MAX: usize = 255;
+use crate::state::{OpenTransient, ShardState, StateReader, shorten};
 
 impl Operation for CreateTransient {
     type Decision = Cookie;
@@ -57,16 +54,6 @@ pub(crate) fn begin(
     })
 }
 
-/// Cuts a note between two characters.
-pub(crate) fn shorten(mut note: String) -> String {
-    let end = (0..=NOTE_BYTES_MAX.min(note.len()))
-        .rev()
-        .find(|at| note.is_char_boundary(*at))
-        .unwrap_or(0);
-    note.truncate(end);
-    note
-}
-
 #[cfg(test)]
 mod tests {
     use eggs_proto::shard::{CreateTransient, ShardQuery, ShardReply};
@@ -99,8 +86,8 @@ mod tests {
     #[test]
     fn transient_files_are_visited_in_order_of_their_deadlines() {
         let mut bench = Bench::new();
-        let first = bench.create_transient().0;
-        let second = bench.create_transient().0;
+        let first = bench.create_transient().file;
+        let second = bench.create_transient().file;
         let query = ShardQuery::VisitTransients {
             after: None,
             limit: 10,
@@ -119,7 +106,10 @@ mod tests {
     #[test]
     fn cookies_differ() {
         let mut bench = Bench::new();
-        assert_ne!(bench.create_transient().1, bench.create_transient().1);
+        assert_ne!(
+            bench.create_transient().cookie,
+            bench.create_transient().cookie
+        );
     }
 
     #[test]

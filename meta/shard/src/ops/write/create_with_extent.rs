@@ -57,7 +57,7 @@ impl Operation for CreateWithExtent {
 #[cfg(test)]
 mod tests {
     use eggs_proto::hello::PeerRole;
-    use eggs_proto::shard::{CreateWithExtent, NewExtent, ShardChange, ShardReply};
+    use eggs_proto::shard::{CreateWithExtent, NewExtent, NewTransient, ShardChange, ShardReply};
     use eggs_proto::{ExtentProblem, Refusal, ShardId};
 
     use super::*;
@@ -87,12 +87,12 @@ mod tests {
         assert_eq!(blocks.len(), 6);
         assert_eq!(bench.stat(file).unwrap().size, EXTENT_SIZE);
         assert_eq!(bench.usage().transients, 1);
-        let file = (file, cookie);
+        let file = NewTransient { file, cookie };
         assert_eq!(bench.link(file, "a"), Err(Refusal::NotCertified));
         let next = bench.add_extent(file, EXTENT_SIZE).unwrap();
         bench.certify(file, 0, proofs(&blocks, 6)).unwrap();
         bench.certify(file, EXTENT_SIZE, proofs(&next, 6)).unwrap();
-        assert_eq!(bench.link(file, "a"), Ok(file.0));
+        assert_eq!(bench.link(file, "a"), Ok(file.file));
     }
 
     #[test]

@@ -71,7 +71,7 @@ fn with_content(mut extent: Extent, granted: &GrantedExtent) -> Result<Extent, E
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{LastContent, PublishTarget, Replace};
+    use eggs_proto::shard::{LastContent, NewTransient, PublishTarget, Replace};
     use eggs_proto::{Cookie, InodeId, Refusal};
 
     use super::*;
@@ -124,8 +124,19 @@ mod tests {
     #[test]
     fn publishing_refuses_an_ordinary_extent_as_a_grant() {
         let mut bench = Bench::new();
-        let (grant, cookie) = bench.create_transient();
-        let placed = bench.add_extent((grant, cookie), 0).unwrap();
+        let NewTransient {
+            file: grant,
+            cookie,
+        } = bench.create_transient();
+        let placed = bench
+            .add_extent(
+                NewTransient {
+                    file: grant,
+                    cookie,
+                },
+                0,
+            )
+            .unwrap();
         let granted = GrantedExtent {
             grant,
             cookie,

@@ -19,7 +19,7 @@ impl Operation for KeepAlive {
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{KeepAlive, ShardReply};
+    use eggs_proto::shard::{KeepAlive, NewTransient, ShardReply};
     use eggs_proto::{Refusal, TRANSIENT_MS};
 
     use crate::testing::Bench;
@@ -27,7 +27,7 @@ mod tests {
     #[test]
     fn each_change_extends_the_deadline_until_it_has_passed() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         for _ in 0..3 {
             bench.wait_ms(TRANSIENT_MS - 2);
             let kept = bench.change(KeepAlive { file, cookie });

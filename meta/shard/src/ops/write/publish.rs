@@ -33,7 +33,7 @@ impl Operation for Publish {
         match self.target {
             PublishTarget::Name { dir, name, replace } => {
                 let dir = OpenDirectory::open_attached(state, dir)?;
-                enter(state, file, content, (dir, &name, replace))
+                enter(state, file, content, dir, &name, replace)
             }
             PublishTarget::Version {
                 dir,
@@ -42,8 +42,8 @@ impl Operation for Publish {
                 content: expected,
             } => {
                 let dir = OpenDirectory::open_attached(state, dir)?;
-                check_version(state, &dir, &name, (of, expected))?;
-                enter(state, file, content, (dir, &name, Replace::Files))
+                check_version(state, &dir, &name, of, expected)?;
+                enter(state, file, content, dir, &name, Replace::Files)
             }
         }
     }
@@ -54,7 +54,9 @@ fn enter(
     state: &mut ShardState<'_>,
     file: OpenTransient,
     content: FileContent,
-    (mut dir, name, replace): (OpenDirectory, &Name, Replace),
+    mut dir: OpenDirectory,
+    name: &Name,
+    replace: Replace,
 ) -> OpResult<NewDentry> {
     let inode = file.id;
     // This comes first, so that the directory counts the right number of bytes.
@@ -73,7 +75,8 @@ fn check_version(
     state: &ShardState<'_>,
     dir: &OpenDirectory,
     name: &Name,
-    (of, expected): (InodeId, Option<ContentStamp>),
+    of: InodeId,
+    expected: Option<ContentStamp>,
 ) -> OpResult<()> {
     let (_, current) = dir.get_unlocked(state, name)?;
     if current != of {
@@ -92,7 +95,9 @@ fn check_version(
 mod tests {
     use eggs_machine::StoreRead as _;
     use eggs_proto::hello::PeerRole;
-    use eggs_proto::shard::{CreateFile, ExtentProofs, LastContent, PlacedBlock, ShardChange};
+    use eggs_proto::shard::{
+        CreateFile, ExtentProofs, LastContent, NewTransient, PlacedBlock, ShardChange,
+    };
     use eggs_proto::{
         CERTIFY_EXTENTS_MAX, Cookie, ExtentProblem, FileTime, INLINE_BYTES_MAX, InvalidArgument,
         MacTag, NewAttributes, TRANSIENT_MS,
@@ -102,7 +107,7 @@ mod tests {
     use crate::records::WHOLE_BYTES_MAX;
     use crate::testing::{Bench, EXTENT_SIZE, NEW, ROOT, name, proofs};
 
-    type Open = (InodeId, Cookie);
+    type Open = NewTransient;
 
     fn at(offset: u64, proofs: Vec<Option<MacTag>>) -> ExtentProofs {
         ExtentProofs { offset, proofs }
@@ -144,8 +149,8 @@ mod tests {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         assert_eq!(bench.lookup(ROOT, "a"), Err(Refusal::NotFound));
-        assert_eq!(bench.link(file, "a"), Ok(file.0));
-        assert_eq!(bench.lookup(ROOT, "a"), Ok(file.0));
+        assert_eq!(bench.link(file, "a"), Ok(file.file));
+        assert_eq!(bench.lookup(ROOT, "a"), Ok(file.file));
         assert_eq!(bench.link(file, "b"), Err(Refusal::NotTransient));
         assert_eq!(bench.add_extent(file, 0), Err(Refusal::NotTransient));
         assert_eq!(bench.stat(ROOT).unwrap().size, 1);
@@ -163,16 +168,16 @@ mod tests {
         let taken = certify(&mut bench, file, "taken", both.clone());
         assert_eq!(taken, Err(Refusal::Exists));
         assert_eq!(bench.garbage().len(), 0);
-        assert!(!bench.extents(file.0)[0].is_certified());
-        assert_eq!(certify(&mut bench, file, "a", both), Ok(file.0));
+        assert!(!bench.extents(file.file)[0].is_certified());
+        assert_eq!(certify(&mut bench, file, "a", both), Ok(file.file));
         assert_eq!(bench.garbage().len(), 1, "the block without a proof");
     }
 
     #[test]
     fn a_retry_is_answered_as_the_first_time() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
-        let placed = bench.add_extent((file, cookie), 0).unwrap();
+        let NewTransient { file, cookie } = bench.create_transient();
+        let placed = bench.add_extent(NewTransient { file, cookie }, 0).unwrap();
         let change = ShardChange::Publish(Publish {
             file,
             cookie,
@@ -210,7 +215,7 @@ mod tests {
         for bytes in [0, 1, WHOLE_BYTES_MAX, WHOLE_BYTES_MAX + 1, INLINE_BYTES_MAX] {
             let file = bench.create_transient();
             let (text, plain) = (format!("r{bytes}"), format!("p{bytes}"));
-            assert_eq!(inline(&mut bench, file, &text, bytes), Ok(file.0));
+            assert_eq!(inline(&mut bench, file, &text, bytes), Ok(file.file));
             let change = CreateFile {
                 dir: ROOT,
                 name: name(&plain),
@@ -220,8 +225,8 @@ mod tests {
             };
             bench.change(change).unwrap();
             let plain = bench.lookup(ROOT, &plain).unwrap();
-            assert_eq!(bench.extents(file.0), bench.extents(plain), "{bytes}");
-            assert_eq!(bench.stat(file.0).unwrap().size, bytes as u64);
+            assert_eq!(bench.extents(file.file), bench.extents(plain), "{bytes}");
+            assert_eq!(bench.stat(file.file).unwrap().size, bytes as u64);
             let has_row = |id: InodeId| {
                 let key = crate::keys::extent(id, 0);
                 bench
@@ -231,7 +236,7 @@ mod tests {
                     .is_some()
             };
             assert_eq!(
-                [has_row(file.0), has_row(plain)],
+                [has_row(file.file), has_row(plain)],
                 [bytes > WHOLE_BYTES_MAX; 2]
             );
         }
@@ -248,7 +253,10 @@ mod tests {
     fn it_takes_the_cookie_and_a_deadline_that_has_not_passed() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
-        let forged = (file.0, Cookie(file.1.0 ^ 1));
+        let forged = NewTransient {
+            file: file.file,
+            cookie: Cookie(file.cookie.0 ^ 1),
+        };
         assert_eq!(bench.link(forged, "a"), Err(Refusal::BadCookie));
         bench.wait_ms(TRANSIENT_MS);
         assert_eq!(bench.link(file, "a"), Err(Refusal::Expired));
@@ -277,7 +285,7 @@ mod tests {
     #[test]
     fn the_writer_chooses_all_attributes() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         bench.wait_ms(5000);
         let change = ShardChange::Publish(Publish {
             file,
@@ -305,7 +313,7 @@ mod tests {
         );
         let other = bench.create_transient();
         bench.link(other, "b").unwrap();
-        let stat = bench.stat(other.0).unwrap();
+        let stat = bench.stat(other.file).unwrap();
         assert_eq!([stat.mtime, stat.ctime], [FileTime::from(bench.now); 2]);
     }
 
@@ -329,11 +337,11 @@ mod tests {
         assert_eq!(shorter, Err(Refusal::Changed));
         assert_eq!(
             bench.publish_as(first, content(), version("a")),
-            Ok(first.0)
+            Ok(first.file)
         );
         let late = bench.publish_as(second, content(), version("a"));
         assert_eq!(late, Err(Refusal::Changed));
-        assert_eq!(bench.lookup(ROOT, "a"), Ok(first.0));
+        assert_eq!(bench.lookup(ROOT, "a"), Ok(first.file));
         assert!(bench.snapshots(ROOT)[0].owned);
     }
 }

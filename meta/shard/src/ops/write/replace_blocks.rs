@@ -142,14 +142,13 @@ fn check(
 #[cfg(test)]
 mod tests {
     use eggs_proto::hello::PeerRole;
-    use eggs_proto::shard::{PlacedBlock, ReplaceBlocks, ShardChange, ShardReply};
-    use eggs_proto::{Cookie, InodeId};
+    use eggs_proto::shard::{NewTransient, PlacedBlock, ReplaceBlocks, ShardChange, ShardReply};
 
     use super::*;
     use crate::testing::{Answer, Bench, map_of, proof, proofs};
 
     fn replace_change(
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         indexes: &[u8],
         exclude: &[BlockServiceId],
     ) -> ShardChange {

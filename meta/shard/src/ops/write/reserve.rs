@@ -57,7 +57,7 @@ impl Operation for ReserveFiles {
 #[cfg(test)]
 mod tests {
     use eggs_proto::Refusal;
-    use eggs_proto::shard::{ReserveFiles, ShardReply};
+    use eggs_proto::shard::{NewTransient, ReserveFiles, ShardReply};
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT};
@@ -80,9 +80,11 @@ mod tests {
                     .all(|other| other.0 != file.0 && other.1 != file.1)
             );
             assert_eq!(bench.stat(file.0).unwrap().size, 0);
-            bench.add_inline(*file, 0).unwrap();
+            let (file, cookie) = *file;
+            bench.add_inline(NewTransient { file, cookie }, 0).unwrap();
         }
-        bench.link(files[1], "a").unwrap();
+        let (file, cookie) = files[1];
+        bench.link(NewTransient { file, cookie }, "a").unwrap();
         assert_eq!(bench.usage().transients, 2);
     }
 

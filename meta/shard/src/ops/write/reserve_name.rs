@@ -48,19 +48,23 @@ impl Operation for ReserveName {
 
 #[cfg(test)]
 mod tests {
+    use eggs_proto::TRANSIENT_MS;
     use eggs_proto::shard::{
-        DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockedDentry, ReleaseAction,
-        ReleaseDentry, RenameDentry, Replace, ReserveName, ScrapTransient, SettleDirectory,
-        ShardChange, ShardReply,
+        DetachDirectory, DirectoryOutcome, LockDentry, LockPurpose, LockedDentry, NewTransient,
+        ReleaseAction, ReleaseDentry, RenameDentry, Replace, ReserveName, ScrapTransient,
+        SettleDirectory, ShardChange, ShardReply,
     };
-    use eggs_proto::{Cookie, InodeId, TRANSIENT_MS};
 
     use super::*;
     use crate::testing::{Answer, Bench, ROOT, T1, name};
 
     const DONE: Answer = Ok(ShardReply::Done);
 
-    fn reserve(bench: &mut Bench, (file, cookie): (InodeId, Cookie), text: &str) -> Answer {
+    fn reserve(
+        bench: &mut Bench,
+        NewTransient { file, cookie }: NewTransient,
+        text: &str,
+    ) -> Answer {
         bench.change(ReserveName {
             file,
             cookie,
@@ -87,7 +91,7 @@ mod tests {
         };
         assert_eq!(bench.change(rename), Err(Refusal::Exists));
         assert_eq!(reserve(&mut bench, second, "b"), Err(Refusal::Exists));
-        assert_eq!(bench.publish(first, "a", Replace::Never), Ok(first.0));
+        assert_eq!(bench.publish(first, "a", Replace::Never), Ok(first.file));
         assert_eq!(reserve(&mut bench, second, "a"), Err(Refusal::Exists));
     }
 
@@ -97,8 +101,8 @@ mod tests {
         let file = bench.create_transient();
         let dir = bench.create_directory("d", 1);
         let change = ReserveName {
-            file: file.0,
-            cookie: file.1,
+            file: file.file,
+            cookie: file.cookie,
             dir,
             name: name("a"),
         };
@@ -113,8 +117,8 @@ mod tests {
         };
         assert_eq!(bench.serve(detach.clone()), Err(Refusal::NotEmpty));
         let scrap = ScrapTransient {
-            file: file.0,
-            cookie: file.1,
+            file: file.file,
+            cookie: file.cookie,
         };
         assert_eq!(bench.change(scrap), DONE);
         assert_eq!(bench.serve(detach), DONE);
@@ -134,7 +138,7 @@ mod tests {
         assert_eq!(reserve(&mut bench, first, "b"), DONE);
         assert_eq!(reserve(&mut bench, second, "a"), DONE);
         // The file is published under another name than the reserved one.
-        assert_eq!(bench.publish(second, "c", Replace::Never), Ok(second.0));
+        assert_eq!(bench.publish(second, "c", Replace::Never), Ok(second.file));
         assert_eq!(bench.names(ROOT).unwrap(), ["c"]);
         let third = bench.create_transient();
         assert_eq!(reserve(&mut bench, third, "a"), DONE);
@@ -145,8 +149,8 @@ mod tests {
             DONE,
             "the writer has expired"
         );
-        assert_eq!(bench.destroy(third.0), Ok(1));
-        assert_eq!(bench.destroy(first.0), Ok(1));
+        assert_eq!(bench.destroy(third.file), Ok(1));
+        assert_eq!(bench.destroy(first.file), Ok(1));
         let fifth = bench.create_transient();
         assert_eq!(reserve(&mut bench, fifth, "a"), Err(Refusal::Exists));
         assert_eq!(reserve(&mut bench, fifth, "b"), DONE);
@@ -157,9 +161,9 @@ mod tests {
         let mut bench = Bench::new();
         let (first, second) = (bench.create_transient(), bench.create_transient());
         assert_eq!(reserve(&mut bench, first, "a"), DONE);
-        assert_eq!(bench.publish(second, "a", Replace::Files), Ok(second.0));
-        assert_eq!(bench.publish(first, "a", Replace::Files), Ok(first.0));
-        assert_eq!(bench.lookup(ROOT, "a"), Ok(first.0));
+        assert_eq!(bench.publish(second, "a", Replace::Files), Ok(second.file));
+        assert_eq!(bench.publish(first, "a", Replace::Files), Ok(first.file));
+        assert_eq!(bench.lookup(ROOT, "a"), Ok(first.file));
     }
 
     #[test]
@@ -184,7 +188,7 @@ mod tests {
         assert_eq!(
             locked,
             Ok(ShardReply::DentryLocked(LockedDentry {
-                inode: Some(first.0)
+                inode: Some(first.file)
             }))
         );
         assert_eq!(reserve(&mut bench, second, "a"), Err(Refusal::Locked));

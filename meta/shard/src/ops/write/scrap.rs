@@ -25,20 +25,23 @@ impl Operation for ScrapTransient {
 #[cfg(test)]
 mod tests {
     use eggs_proto::Refusal;
-    use eggs_proto::shard::{ScrapTransient, ShardReply};
+    use eggs_proto::shard::{NewTransient, ScrapTransient, ShardReply};
 
     use crate::testing::Bench;
 
     #[test]
     fn a_scrapped_file_can_be_destroyed_at_once_and_not_be_linked() {
         let mut bench = Bench::new();
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         let early = bench.destroy(file);
         assert_eq!(early, Err(Refusal::Changed));
         let scrap = ScrapTransient { file, cookie };
         assert_eq!(bench.change(scrap.clone()), Ok(ShardReply::Done));
         assert_eq!(bench.change(scrap), Ok(ShardReply::Done));
-        assert_eq!(bench.link((file, cookie), "a"), Err(Refusal::Expired));
+        assert_eq!(
+            bench.link(NewTransient { file, cookie }, "a"),
+            Err(Refusal::Expired)
+        );
         assert_eq!(bench.destroy(file), Ok(1));
         assert_eq!(bench.stat(file), Err(Refusal::NotFound));
         assert_eq!(bench.usage().transients, 0);

@@ -92,17 +92,18 @@ fn is_crowded(read: StateReader<'_>, record: &ExtentRecord) -> Result<bool, Faul
 
 #[cfg(test)]
 mod tests {
-    use eggs_proto::shard::{CollectSnapshot, ShardChange, ShardReply, UnlinkFile};
-    use eggs_proto::{Cookie, InodeId};
+    use eggs_proto::InodeId;
+    use eggs_proto::shard::{CollectSnapshot, NewTransient, ShardChange, ShardReply, UnlinkFile};
 
     use super::*;
     use crate::testing::{Answer, Bench, EXTENT_SIZE, ROOT, name, proofs};
 
     fn share(
         bench: &mut Bench,
-        (file, cookie): (InodeId, Cookie),
+        NewTransient { file, cookie }: NewTransient,
         from: InodeId,
-        (start, end): (u64, u64),
+        start: u64,
+        end: u64,
     ) -> Answer {
         let offset = bench.stat(file).map_or(0, |stat| stat.size);
         bench.change(ShardChange::ShareExtents(ShareExtents {
@@ -155,12 +156,12 @@ mod tests {
         let mut bench = Bench::new();
         let old = original(&mut bench);
         let new = bench.create_transient();
-        let whole = share(&mut bench, new, old, (0, u64::MAX));
+        let whole = share(&mut bench, new, old, 0, u64::MAX);
         let end = 2 * EXTENT_SIZE + 3;
         assert_eq!(whole, Ok(ShardReply::Shared(SharedExtents { end })));
         bench.link(new, "b").unwrap();
-        assert_eq!(bodies(&bench, new.0), bodies(&bench, old));
-        for (text, file, garbage) in [("a", old, 0), ("b", new.0, 12)] {
+        assert_eq!(bodies(&bench, new.file), bodies(&bench, old));
+        for (text, file, garbage) in [("a", old, 0), ("b", new.file, 12)] {
             delete(&mut bench, text);
             bench.destroy(file).unwrap();
             assert_eq!(bench.garbage().len(), garbage, "{text}");
@@ -173,15 +174,15 @@ mod tests {
         let old = original(&mut bench);
         let new = bench.create_transient();
         let refused = Err(Refusal::Unsupported);
-        assert_eq!(share(&mut bench, new, old, (0, 4095)), refused);
-        assert_eq!(share(&mut bench, new, old, (4096, u64::MAX)), refused);
+        assert_eq!(share(&mut bench, new, old, 0, 4095), refused);
+        assert_eq!(share(&mut bench, new, old, 4096, u64::MAX), refused);
         let end = 4096 * 30;
-        let cut = share(&mut bench, new, old, (EXTENT_SIZE, end));
+        let cut = share(&mut bench, new, old, EXTENT_SIZE, end);
         assert_eq!(cut, Ok(ShardReply::Shared(SharedExtents { end })));
         bench.link(new, "b").unwrap();
-        let extents = bench.extents(new.0);
+        let extents = bench.extents(new.file);
         assert_eq!(extents[0].size, end - EXTENT_SIZE);
-        assert_eq!(bodies(&bench, new.0), bodies(&bench, old)[1..2]);
+        assert_eq!(bodies(&bench, new.file), bodies(&bench, old)[1..2]);
     }
 
     #[test]
@@ -189,7 +190,7 @@ mod tests {
         let mut bench = Bench::new();
         let [one, other] = [bench.create_transient(), bench.create_transient()];
         bench.add_inline(one, 0).unwrap();
-        let refused = share(&mut bench, other, one.0, (0, u64::MAX));
+        let refused = share(&mut bench, other, one.file, 0, u64::MAX);
         assert_eq!(refused, Err(Refusal::Changed));
     }
 
@@ -199,10 +200,10 @@ mod tests {
         let old = original(&mut bench);
         for _ in 1..SHARERS_MAX {
             let new = bench.create_transient();
-            share(&mut bench, new, old, (0, EXTENT_SIZE)).unwrap();
+            share(&mut bench, new, old, 0, EXTENT_SIZE).unwrap();
         }
         let new = bench.create_transient();
-        let refused = share(&mut bench, new, old, (0, EXTENT_SIZE));
+        let refused = share(&mut bench, new, old, 0, EXTENT_SIZE);
         assert_eq!(refused, Err(Refusal::Unsupported));
     }
 }

@@ -110,7 +110,7 @@ fn next_names(
     if !from.starts_with(&listing.prefix) {
         return Ok(Vec::new()); // the bound is past all keys with the prefix
     }
-    let scan = |section| scan_section(read, (listing, section), from, wanted);
+    let scan = |section| scan_section(read, listing, section, from, wanted);
     match listing.scope {
         NameScope::Current => scan(NameSection::Current),
         NameScope::WithOld => {
@@ -128,7 +128,8 @@ fn next_names(
 /// The first `wanted` sort keys of one section from a bound on, each once.
 fn scan_section(
     read: StateReader<'_>,
-    (listing, section): (&SortedListing, NameSection),
+    listing: &SortedListing,
+    section: NameSection,
     from: &[u8],
     wanted: usize,
 ) -> Result<Vec<IndexedName>, Fault> {

@@ -93,8 +93,10 @@ impl ShardState<'_> {
         id: InodeId,
         cached: Option<CachedAttributes>,
     ) -> Result<(), Fault> {
-        let prefix = keys::dentry_position(cache_owner.dir, cache_owner.hash);
-        let range = KeyRange::prefix(keys::DENTRIES, &prefix, prefix.clone());
+        let range = KeyRange::under(
+            keys::DENTRIES,
+            &keys::dentry_position(cache_owner.dir, cache_owner.hash),
+        );
         let mut found = None;
         visit(self.read().store, &range, |key, value| {
             let record: DentryRecord = from_bytes(value)?;
@@ -115,8 +117,10 @@ impl ShardState<'_> {
 impl StateReader<'_> {
     /// The name that caches the attributes of a file, unless it was removed.
     pub(crate) fn owning_name(self, owner: CacheOwner, id: InodeId) -> Result<Option<Name>, Fault> {
-        let prefix = keys::dentry_position(owner.dir, owner.hash);
-        let range = KeyRange::prefix(keys::DENTRIES, &prefix, prefix.clone());
+        let range = KeyRange::under(
+            keys::DENTRIES,
+            &keys::dentry_position(owner.dir, owner.hash),
+        );
         let mut found = None;
         visit(self.store, &range, |key, value| {
             let record: DentryRecord = from_bytes(value)?;

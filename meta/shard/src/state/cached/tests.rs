@@ -226,7 +226,7 @@ fn of_names_that_share_a_hash_the_one_of_the_file_is_changed() {
 }
 
 /// Changes a row directly in the store.
-fn edit<T: Stored>(bench: &mut Bench, (table, key): (Table, &[u8]), edit: impl FnOnce(&mut T)) {
+fn edit<T: Stored>(bench: &mut Bench, table: Table, key: &[u8], edit: impl FnOnce(&mut T)) {
     let bytes = bench.store.get(table, key).unwrap();
     let mut record = from_bytes(&bytes.expect("the row is there")).unwrap();
     edit(&mut record);
@@ -234,15 +234,19 @@ fn edit<T: Stored>(bench: &mut Bench, (table, key): (Table, &[u8]), edit: impl F
 }
 
 fn edit_dentry(bench: &mut Bench, text: &str, change: impl FnOnce(&mut DentryRecord)) {
-    edit(bench, (keys::DENTRIES, &dentry_key(ROOT, text)), change);
+    edit(bench, keys::DENTRIES, &dentry_key(ROOT, text), change);
 }
 
 fn edit_carrier(bench: &mut Bench, file: InodeId, change: impl FnOnce(&mut Option<CacheOwner>)) {
-    let row = (keys::INODES, &keys::inode(file)[..]);
-    edit(bench, row, |record| match record {
-        InodeRecord::File(file) => change(&mut file.cache_owner),
-        InodeRecord::Directory(_) => panic!("a directory"),
-    });
+    edit(
+        bench,
+        keys::INODES,
+        &keys::inode(file)[..],
+        |record| match record {
+            InodeRecord::File(file) => change(&mut file.cache_owner),
+            InodeRecord::Directory(_) => panic!("a directory"),
+        },
+    );
 }
 
 #[test]

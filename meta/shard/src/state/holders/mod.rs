@@ -79,8 +79,8 @@ impl ShardState<'_> {
             let before = self.read().tree(holder.dir)?;
             let mut tree = before;
             tree.direct = tree.direct.plus(holder.adds(growth));
-            self.put_tree(holder.dir, (before, tree))?;
-            self.recount_growth((holder.dir, id), holder.adds(growth));
+            self.put_tree(holder.dir, before, tree)?;
+            self.recount_growth(holder.dir, id, holder.adds(growth));
         }
         if !holders.watchers.is_empty() {
             self.mark_tree(id);
@@ -109,7 +109,8 @@ impl ShardState<'_> {
     /// Counts new and removed names of a file of this shard. Returns the bytes of the file.
     pub(super) fn count_in_holder(
         &mut self,
-        (dir, file): (InodeId, InodeId),
+        dir: InodeId,
+        file: InodeId,
         change: NameCounts,
     ) -> Result<TreeSums, Fault> {
         let mut stands = false;

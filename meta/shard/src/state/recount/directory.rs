@@ -6,8 +6,6 @@
 //! Each file of this shard gets such a record, too. The last part moves its numbers into the
 //! holders of the file and counts its bytes. So a file may grow at any time without a restart.
 
-use std::ops::ControlFlow;
-
 use eggs_machine::{Fault, Table, from_bytes};
 use eggs_proto::tree::TreeTotals;
 use eggs_proto::{InodeId, Time};
@@ -17,7 +15,7 @@ use super::RunningRecount;
 use crate::keys;
 use crate::records::{DentryRecord, DentryTarget, InodeRecord, LocalHolder, SnapshotRecord};
 use crate::state::trees::{added, times};
-use crate::state::{KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, bytes_of, one, visit};
+use crate::state::{KeyRange, NameCounts, ShardState, TreeChild, TreeRecord, bytes_of, one};
 
 /// A running recount of a directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,8 +34,6 @@ pub struct DirectoryRecount {
     direct: TreeTotals,
     children: TreeTotals,
 }
-
-type KeyAndValue = (Vec<u8>, Vec<u8>);
 
 /// The parts of a directory, in the order of the recount.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -208,7 +204,8 @@ impl ShardState<'_> {
     /// Passes the change of a child record to the running recount.
     pub(in crate::state) fn recount_child(
         &mut self,
-        (dir, child): (InodeId, InodeId),
+        dir: InodeId,
+        child: InodeId,
         before: TreeTotals,
         after: TreeTotals,
     ) {
@@ -223,7 +220,8 @@ impl ShardState<'_> {
     /// Passes the growth of a file of this shard to the running recount.
     pub(in crate::state) fn recount_growth(
         &mut self,
-        (dir, file): (InodeId, InodeId),
+        dir: InodeId,
+        file: InodeId,
         growth: TreeTotals,
     ) {
         if let Some(RunningRecount::Directory(recount)) = &mut self.recount
@@ -256,7 +254,8 @@ impl ShardState<'_> {
     ) -> Result<bool, Fault> {
         let mut left = records;
         loop {
-            let found = self.next_of(&recount.range(), left)?;
+            let copy = |key: &[u8], value: &[u8]| Ok((key.to_vec(), value.to_vec()));
+            let found = recount.range().read(self.store, left, copy)?;
             left -= found.len();
             for (key, value) in found {
                 match recount.part {
@@ -300,18 +299,6 @@ impl ShardState<'_> {
             }
         }
         Ok(CountedEntry::from(dentry))
-    }
-
-    fn next_of(&self, range: &KeyRange, count: usize) -> Result<Vec<KeyAndValue>, Fault> {
-        let mut found = Vec::new();
-        visit(self.store, range, |key, value| {
-            if found.len() == count {
-                return Ok::<_, Fault>(ControlFlow::Break(()));
-            }
-            found.push((key.to_vec(), value.to_vec()));
-            Ok(ControlFlow::Continue(()))
-        })?;
-        Ok(found)
     }
 
     fn count_name(
@@ -423,7 +410,7 @@ impl ShardState<'_> {
             children: recount.children,
             ..before
         };
-        self.put_tree(dir, (before, tree))?;
+        self.put_tree(dir, before, tree)?;
         self.mark_tree(dir);
         Ok(())
     }

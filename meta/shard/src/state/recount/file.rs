@@ -112,14 +112,8 @@ impl ShardState<'_> {
 
     /// Counts the references of other shards. There are at most `LINKS_MAX`.
     fn count_references(&self, file: InodeId) -> Result<u32, Fault> {
-        let prefix = keys::inode(file);
-        let range = KeyRange::prefix(keys::REFERENCES, &prefix, prefix.to_vec());
-        let mut references = 0;
-        visit(self.store, &range, |_, _| {
-            references += 1;
-            Ok::<_, Fault>(ControlFlow::Continue(()))
-        })?;
-        Ok(references)
+        let range = KeyRange::under(keys::REFERENCES, &keys::inode(file));
+        Ok(range.read(self.store, usize::MAX, |_, _| Ok(()))?.len() as u32)
     }
 
     fn finish_file(&mut self, recount: &FileRecount) -> Result<(), Fault> {

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use eggs_machine::{Fault, Scan, ScanDirection, from_bytes};
+use eggs_machine::{Fault, from_bytes};
 use eggs_proto::{BlockId, InodeId};
 use serde::{Deserialize, Serialize};
 
@@ -109,20 +109,17 @@ impl ShardState<'_> {
     ) -> Result<(), Fault> {
         let from = keys::after(&last.to_be_bytes());
         let (mut left, mut place) = (records, RecountPosition::Garbage(None));
-        visit(
-            self.store,
-            &KeyRange::from(keys::INODES, from),
-            |key, value| {
-                let id = keys::parse_inode(key)?;
-                add(&mut recount.sums, &from_bytes(value)?);
-                left = left.saturating_sub(1);
-                if left > 0 {
-                    return Ok::<_, Fault>(ControlFlow::Continue(()));
-                }
-                place = RecountPosition::Inode(id.get());
-                Ok(ControlFlow::Break(()))
-            },
-        )?;
+        let range = KeyRange::from(keys::INODES, from);
+        visit(self.store, &range, |key, value| {
+            let id = keys::parse_inode(key)?;
+            add(&mut recount.sums, &from_bytes(value)?);
+            left = left.saturating_sub(1);
+            if left > 0 {
+                return Ok::<_, Fault>(ControlFlow::Continue(()));
+            }
+            place = RecountPosition::Inode(id.get());
+            Ok(ControlFlow::Break(()))
+        })?;
         recount.place = place;
         Ok(())
     }
@@ -134,23 +131,13 @@ impl ShardState<'_> {
         records: usize,
     ) -> Result<bool, Fault> {
         let from = last.map_or_else(Vec::new, |last| keys::after(&keys::garbage(last)));
-        let scan = Scan {
-            table: keys::GARBAGE,
-            from: &from,
-            until: None,
-            direction: ScanDirection::Forward,
-        };
-        let (mut counted, mut end) = (0, Ok(last));
-        self.store.scan(scan, &mut |key, _| {
-            counted += 1;
-            end = keys::parse_garbage(key).map(Some);
-            match &end {
-                Ok(_) if counted < records => ControlFlow::Continue(()),
-                Ok(_) | Err(_) => ControlFlow::Break(()),
-            }
+        let range = KeyRange::from(keys::GARBAGE, from);
+        let blocks = range.read(self.store, records.max(1), |key, _| {
+            keys::parse_garbage(key)
         })?;
+        let counted = blocks.len();
         recount.sums.garbage_blocks = recount.sums.garbage_blocks.saturating_add(counted as u64);
-        recount.place = RecountPosition::Garbage(end?);
+        recount.place = RecountPosition::Garbage(blocks.last().copied().or(last));
         Ok(counted < records)
     }
 }

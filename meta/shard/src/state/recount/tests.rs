@@ -299,7 +299,7 @@ fn a_file_in_use_is_counted_exactly() {
                 .unwrap(),
         );
     }
-    let key = keys::inode(file.0);
+    let key = keys::inode(file.file);
     let bytes = bench.store.get(keys::INODES, &key).unwrap().unwrap();
     let mut record: InodeRecord = from_bytes(&bytes).unwrap();
     if let InodeRecord::File(file) = &mut record
@@ -311,7 +311,7 @@ fn a_file_in_use_is_counted_exactly() {
     }
     bench.store.put(keys::INODES, &key, &to_bytes(&record));
     bench.stay_broken();
-    let mut repair = ShardRepair::File { file: file.0 };
+    let mut repair = ShardRepair::File { file: file.file };
     let mut next = 0;
     while bench.serve(ShardChange::Repair(repair.clone())) == UNFINISHED {
         repair = repair.next().unwrap();
@@ -325,7 +325,7 @@ fn a_file_in_use_is_counted_exactly() {
     }
     assert!(next >= 2, "{next} pieces");
     let mut codes = check(SHARD, &bench.store).unwrap();
-    codes.retain(|found| found.inode == Some(file.0));
+    codes.retain(|found| found.inode == Some(file.file));
     assert_eq!(codes, []);
 }
 

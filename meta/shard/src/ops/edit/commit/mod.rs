@@ -53,10 +53,10 @@ impl Operation for CommitContent {
                 start,
                 content,
             } => {
-                check_base((id, &before), base)?;
+                check_base(id, &before, base)?;
                 let tail = take(state, content, proved)?;
                 check_tail(&before, start, tail.size())?;
-                state.replace_tail((id, &before), start, tail)?
+                state.replace_tail(id, &before, start, tail)?
             }
             ContentChange::Replace {
                 base,
@@ -64,7 +64,7 @@ impl Operation for CommitContent {
                 place,
                 keep,
             } => {
-                base.map_or(Ok(()), |base| check_base((id, &before), base))?;
+                base.map_or(Ok(()), |base| check_base(id, &before, base))?;
                 if !place.dir.is_directory() {
                     return Err(Refusal::NotDirectory.into());
                 }
@@ -73,7 +73,7 @@ impl Operation for CommitContent {
                     place: &place,
                     old: old_content(&before, keep, state.steady),
                 };
-                return state.replace_content(id, (&before, after), replacement);
+                return state.replace_content(id, &before, after, replacement);
             }
         };
         let attributes = after.shown(id);
@@ -111,7 +111,7 @@ fn open(state: &mut ShardState<'_>, commit: &CommitContent) -> OpResult<(FileRec
     };
     let read = state.read();
     if read
-        .lock_conflict((id, commit.client), &[TURN], state.steady)?
+        .lock_conflict(id, commit.client, &[TURN], state.steady)?
         .is_some()
     {
         return Err(Refusal::Locked.into());
@@ -121,7 +121,7 @@ fn open(state: &mut ShardState<'_>, commit: &CommitContent) -> OpResult<(FileRec
     Ok((before, after))
 }
 
-fn check_base((id, file): (InodeId, &FileRecord), base: ContentStamp) -> Result<(), Refusal> {
+fn check_base(id: InodeId, file: &FileRecord, base: ContentStamp) -> Result<(), Refusal> {
     if file.stamp(id) == base || planted(Bug::OutdatedBaseAccepted) {
         Ok(())
     } else {

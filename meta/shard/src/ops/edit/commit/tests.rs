@@ -1,7 +1,8 @@
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
-    AddHole, AddInline, CollectSnapshot, LastContent, LockDentry, LockPurpose, NewContent, Replace,
-    SetLocks, SetXattr, ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
+    AddHole, AddInline, CollectSnapshot, LastContent, LockDentry, LockPurpose, NewContent,
+    NewTransient, Replace, SetLocks, SetXattr, ShardQuery, ShardReply, ShareExtents, UndeleteFile,
+    UnlinkFile,
 };
 use eggs_proto::{ShardId, TAIL_BYTES_MAX, TRANSIENT_MS, TURN_MS, XattrMode, XattrName};
 
@@ -36,7 +37,7 @@ fn extend(
 
 /// A transient file that shares all extents of a version.
 fn copy_of(bench: &mut Bench, from: InodeId, version: InodeId) -> Result<NewContent, Refusal> {
-    let (file, cookie) = bench.create_transient();
+    let NewTransient { file, cookie } = bench.create_transient();
     bench.change(ShareExtents {
         file,
         cookie,
@@ -86,7 +87,7 @@ fn an_append_continues_a_large_inline_extent_or_a_hole_but_no_blocks() {
         (1 << 20, 3),
         (4000, 200),
     ] {
-        let (file, cookie) = bench.create_transient();
+        let NewTransient { file, cookie } = bench.create_transient();
         if hole > 0 {
             let (offset, size) = (0, hole);
             bench
@@ -109,7 +110,7 @@ fn an_append_continues_a_large_inline_extent_or_a_hole_but_no_blocks() {
                 })
                 .unwrap();
         }
-        bench.link((file, cookie), "a").unwrap();
+        bench.link(NewTransient { file, cookie }, "a").unwrap();
         bench.append(file, b"end").unwrap();
         let expected = [vec![0; hole as usize], vec![7; inline], b"end".to_vec()].concat();
         assert_eq!(bench.read(file, None).unwrap(), expected);
@@ -146,7 +147,15 @@ fn extend_discards_only_blocks_that_no_other_file_shares() {
     let tail = bench.block_content();
     extend(&mut bench, file, 0, tail).unwrap();
     assert_eq!(bench.garbage(), []);
-    bench.link((copy.file, copy.cookie), "b").unwrap();
+    bench
+        .link(
+            NewTransient {
+                file: copy.file,
+                cookie: copy.cookie,
+            },
+            "b",
+        )
+        .unwrap();
     bench.wait_ms(TRANSIENT_MS);
     let tail = bench.block_content();
     extend(&mut bench, copy.file, 0, tail).unwrap();

@@ -26,7 +26,7 @@ impl Operation for EndDraft {
                 Some(refusal) => return Err(refusal.into()),
             },
         };
-        state.end_draft((self.file, file), &terms, fate)
+        state.end_draft(self.file, file, &terms, fate)
     }
 }
 

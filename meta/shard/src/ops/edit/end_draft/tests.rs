@@ -3,8 +3,8 @@ use eggs_proto::audit::FindingCode;
 use eggs_proto::cdc::EntryName;
 use eggs_proto::shard::{
     BeginHeal, CollectSnapshot, CommitContent, ContentChange, DetachDirectory, DraftAccess,
-    DraftTerms, HealTarget, KeepOld, NewContent, RenewDraft, Replace, ReserveName, SaveDraft,
-    ScrapTransient, ShareExtents, UnlinkFile,
+    DraftTerms, HealTarget, KeepOld, NewContent, NewTransient, RenewDraft, Replace, ReserveName,
+    SaveDraft, ScrapTransient, ShareExtents, UnlinkFile,
 };
 use eggs_proto::{Cookie, DRAFT_MS, ExtentBody, InodeId, ShardId, TRANSIENT_MS};
 
@@ -291,15 +291,18 @@ fn a_draft_can_be_shared_and_healed_but_not_written_like_a_transient_file() {
     let new = bench.block_content();
     bench.save(&new, terms(place("a"), None)).unwrap();
     let NewContent { file, cookie, .. } = new;
-    assert_eq!(bench.link((file, cookie), "a"), Err(Refusal::NotTransient));
+    assert_eq!(
+        bench.link(NewTransient { file, cookie }, "a"),
+        Err(Refusal::NotTransient)
+    );
     assert_eq!(
         bench.change(ScrapTransient { file, cookie }),
         Err(Refusal::NotTransient)
     );
     let copy = bench.create_transient();
     let share = |from_cookie| ShareExtents {
-        file: copy.0,
-        cookie: copy.1,
+        file: copy.file,
+        cookie: copy.cookie,
         offset: 0,
         from: file,
         version: file,

@@ -1,9 +1,9 @@
 use eggs_proto::shard::{
-    ContentChange, KeepOld, LastContent, NewContent, PublishTarget, Replace, ShardQuery,
-    ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
+    ContentChange, KeepOld, LastContent, NewContent, NewTransient, PublishTarget, Replace,
+    ShardQuery, ShardReply, ShareExtents, UndeleteFile, UnlinkFile,
 };
 use eggs_proto::tree::TreeTotals;
-use eggs_proto::{Attributes, Cookie, PAGE_BYTES, TRANSIENT_MS};
+use eggs_proto::{Attributes, PAGE_BYTES, TRANSIENT_MS};
 
 use super::*;
 use crate::testing::{Bench, EXTENT_SIZE, ROOT, name, place, replace};
@@ -21,7 +21,10 @@ fn ids(bench: &Bench, file: InodeId) -> Vec<BlockId> {
 
 /// Reads the first extent of a file of root, and writes it anew.
 fn prepared(bench: &mut Bench, file: InodeId) -> ConvertExtent {
-    let (scratch, cookie) = bench.create_copies(bench.extents(file)[0].size, 3);
+    let NewTransient {
+        file: scratch,
+        cookie,
+    } = bench.create_copies(bench.extents(file)[0].size, 3);
     ConvertExtent {
         file,
         offset: 0,
@@ -38,8 +41,8 @@ fn convert(bench: &mut Bench, file: InodeId) {
 }
 
 /// A transient file that shares the bytes of a file up to `end`.
-fn copy_of(bench: &mut Bench, from: InodeId, end: u64) -> (InodeId, Cookie) {
-    let (file, cookie) = bench.create_transient();
+fn copy_of(bench: &mut Bench, from: InodeId, end: u64) -> NewTransient {
+    let NewTransient { file, cookie } = bench.create_transient();
     let share = ShareExtents {
         file,
         cookie,
@@ -51,7 +54,7 @@ fn copy_of(bench: &mut Bench, from: InodeId, end: u64) -> (InodeId, Cookie) {
         end,
     };
     bench.change(share).unwrap();
-    (file, cookie)
+    NewTransient { file, cookie }
 }
 
 fn totals(bench: &Bench) -> (u64, u64) {
@@ -62,7 +65,7 @@ fn totals(bench: &Bench) -> (u64, u64) {
 
 /// Gives "a" a version that shares its extent. Returns the old version.
 fn edit(bench: &mut Bench, edited: InodeId, kept_in: InodeId) -> InodeId {
-    let (file, cookie) = copy_of(bench, edited, u64::MAX);
+    let NewTransient { file, cookie } = copy_of(bench, edited, u64::MAX);
     let last = LastContent::Proofs(Vec::new());
     let mut place = place("a");
     place.dir = kept_in;
@@ -102,7 +105,10 @@ fn conversion_refuses_missing_blocks_and_another_size() {
         (EXTENT_SIZE, 2, Refusal::NotCertified),
         (EXTENT_SIZE - 1, 3, Refusal::Changed),
     ] {
-        let (scratch, cookie) = bench.create_copies(size, stored);
+        let NewTransient {
+            file: scratch,
+            cookie,
+        } = bench.create_copies(size, stored);
         let request = ConvertExtent {
             scratch,
             cookie,
@@ -174,12 +180,14 @@ fn only_copies_in_the_same_directory_follow() {
         };
         let last = LastContent::Proofs(Vec::new());
         bench.publish_as(copy, last, target).unwrap();
-        copy.0
+        copy.file
     };
     let beside = copy(ROOT, "beside", u64::MAX);
     let shorter = copy(ROOT, "shorter", 20 * PAGE_BYTES as u64);
     let elsewhere = copy(dir, "elsewhere", u64::MAX);
-    let (unfinished, _) = copy_of(&mut bench, file, u64::MAX);
+    let NewTransient {
+        file: unfinished, ..
+    } = copy_of(&mut bench, file, u64::MAX);
     convert(&mut bench, file);
     let new = ids(&bench, file);
     for (other, blocks) in [
