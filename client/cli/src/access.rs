@@ -55,12 +55,13 @@ fn cache(args: &GlobalOptions) -> Result<Option<ReadCache>, VerbFailure> {
     let Some(dir) = &args.cache else {
         return Ok(None);
     };
-    ReadCache::open_unless_in_use(dir, args.cache_size).map_err(|error| {
+    let failed = |error| {
         VerbFailure::new(
             ExitStatus::Failed,
             format!("--cache cannot be used: {error}"),
         )
-    })
+    };
+    ReadCache::open_unless_in_use(dir, args.cache_size).map_err(failed)
 }
 
 pub(crate) fn addresses(text: &str) -> Result<Vec<SocketAddr>, VerbFailure> {

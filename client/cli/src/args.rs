@@ -16,7 +16,8 @@ pub(crate) const CLUSTER_FILE: &str = "/etc/eggsfs/cluster.conf";
 #[derive(Debug, clap::Args)]
 pub(crate) struct GlobalOptions {
     /// Registry addresses, separated by commas. One reachable address is enough. If this option is
-    /// omitted and /etc/eggsfs/cluster.conf exists, that file provides the addresses and the secret.
+    /// omitted and /etc/eggsfs/cluster.conf exists, that file provides the addresses and the
+    /// secret.
     #[arg(
         long,
         env = "EGGS_REGISTRY",

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use eggs_admin::AdminSession;
-use eggs_client::{Client, ClientError, FollowLast, Resolved};
+use eggs_client::{Client, ClientError, FollowLast, PathCause, PathContext as _, Resolved};
 use eggs_proto::{ClusterMap, NewAttributes};
 use rustix::fs::Mode;
 
@@ -64,7 +64,7 @@ pub(crate) struct VerbContext {
 }
 
 impl VerbContext {
-    /// Returns the names of the client's directories, if it has several and the path is their list.
+    /// Returns the names of the identity's roots, if it has several and the path is `/`.
     pub(crate) fn roots_at(&self, path: &OsStr) -> Option<Vec<String>> {
         let roots = self.client.root_names();
         let is_list = !roots.is_empty() && path.as_bytes().iter().all(|byte| *byte == b'/');
@@ -76,31 +76,31 @@ impl VerbContext {
         &self,
         path: &OsStr,
         follow: FollowLast,
-        doing: &str,
+        action: &'static str,
     ) -> Result<Resolved, VerbFailure> {
         if let Some(roots) = self.roots_at(path) {
             let sentence = format!(
-                "cannot {doing} `/`: this identity has several roots; choose one of /{}",
+                "cannot {action} `/`: this identity has several roots; choose one of /{}",
                 roots.join(" /")
             );
             return Err(VerbFailure::new(ExitStatus::Failed, sentence));
         }
         let found = self.client.resolve(path.as_bytes(), follow).await;
-        found.map_err(|error| VerbFailure::remote(doing, show(path), &error))
+        Ok(found.with_path(action, path)?)
     }
 
     /// Resolves the path of a directory.
     pub(crate) async fn directory(
         &self,
         path: &OsStr,
-        doing: &str,
+        action: &'static str,
     ) -> Result<Resolved, VerbFailure> {
-        let found = self.resolve(path, FollowLast::Yes, doing).await?;
+        let found = self.resolve(path, FollowLast::Yes, action).await?;
         if found.inode.is_directory() {
             return Ok(found);
         }
         let error = ClientError::Refused(eggs_proto::Refusal::NotDirectory);
-        Err(VerbFailure::remote(doing, show(path), &error))
+        Err(PathCause::from(error).at_path(action, path).into())
     }
 }
 

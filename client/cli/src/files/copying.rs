@@ -49,7 +49,8 @@ impl<'a> CopyJob<'a> {
         }
     }
 
-    /// Runs a copy. A terminal shows the remaining time once `total` has counted the source's bytes.
+    /// Runs a copy. A terminal shows the remaining time once `total` has counted the source's
+    /// bytes.
     pub(super) async fn copy<T>(
         &self,
         total: impl Future<Output = Option<u64>> + Send + 'static,

@@ -17,8 +17,9 @@ use crate::output::VerbResult;
 /// Download a file. It replaces a local file atomically; a device or a pipe is written to.
 #[derive(Debug, clap::Args)]
 pub(crate) struct GetArgs {
-    /// Download the content of a directory, and create the local directory if needed. Files with the
-    /// same size and modification time are skipped, so repeating the command resumes the download.
+    /// Download the content of a directory, and create the local directory if needed. Files with
+    /// the same size and modification time are skipped, so repeating the command resumes the
+    /// download.
     #[arg(short, long, conflicts_with = "version")]
     pub(super) recursive: bool,
     /// With -r: remove local entries that the directory in the cluster lacks.

@@ -16,8 +16,8 @@ use eggs_proto::{InodeKind, Name, Refusal};
 use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 
-/// Resolves a target: `path` itself, or `name` within it if it is a directory. `kind` is that of the
-/// source, because only the new path of a directory may end with `/`.
+/// Resolves a target: `path` itself, or `name` within it if it is a directory. `kind` is that of
+/// the source, because only the new path of a directory may end with `/`.
 pub(super) async fn resolve_target(
     client: &Client,
     path: &OsStr,

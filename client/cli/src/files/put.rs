@@ -26,8 +26,8 @@ pub(crate) struct PutArgs {
     /// long as the retention policy specifies.
     #[arg(long, requires = "recursive")]
     pub(super) delete: bool,
-    /// Upload files of at least twice SIZE in hidden parts, so that repeating an interrupted command
-    /// resumes within the file. 0 disables this [default: 1000M].
+    /// Upload files of at least twice SIZE in hidden parts, so that repeating an interrupted
+    /// command resumes within the file. 0 disables this [default: 1000M].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     pub(super) part_size: Option<u64>,
     /// The local file, or `-` for standard input.

@@ -11,8 +11,8 @@ use crate::context::{VerbContext, show};
 use crate::failure::{ExitStatus, VerbFailure};
 use crate::output::VerbResult;
 
-/// Remove files and symlinks, or directories with -r. `undelete` can restore them for as long as the
-/// retention policy keeps old versions.
+/// Remove files and symlinks, or directories with -r. `undelete` can restore them for as long as
+/// the retention policy keeps old versions.
 #[derive(Debug, clap::Args)]
 pub(crate) struct RemoveArgs {
     /// Remove directories with all their content.

@@ -8,7 +8,8 @@ use eggs_client::{FollowLast, PathContext as _};
 use crate::context::{VerbContext, show};
 use crate::output::VerbResult;
 
-/// Show the metadata of a path: inode, shard, times, extents, the disks of its blocks, and policies.
+/// Show the metadata of a path: inode, shard, times, extents, the disks of its blocks, and
+/// policies.
 #[derive(Debug, clap::Args)]
 pub(crate) struct StatArgs {
     /// Show the target of a symlink instead of the symlink.

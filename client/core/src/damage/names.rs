@@ -6,11 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eggs_proto::shard::FileStage;
-use eggs_proto::{DEPTH_MAX, InodeId, LIST_ENTRIES_MAX, Name, Time};
+use eggs_proto::{DEPTH_MAX, InodeId, Name, Time};
+use futures::TryStreamExt as _;
 use futures::future::try_join_all;
 
 use crate::client::Client;
 use crate::error::ClientError;
+use crate::tree::OptionalResult as _;
 
 /// Requests at the same time.
 const PARALLEL: usize = 16;
@@ -117,32 +119,21 @@ impl Client {
         let mut found = Vec::new();
         // A file may have more names, so only directories end the search.
         let mut open = children.clone();
-        let mut next = Some(None);
-        while let Some(after) = next.take().filter(|_| !open.is_empty()) {
-            let page = match self.list(dir, after, LIST_ENTRIES_MAX).await {
-                Err(error) if error.is_not_found() => break, // removed, but it has old versions
-                page => page?,
-            };
-            next = page.cursor().filter(|_| page.more).map(Some);
-            for entry in page.entries {
-                let child = entry.dentry.inode;
-                if open.contains(&child) {
-                    found.push((dir, child, entry.name, NameKind::Current));
-                    if child.is_directory() {
-                        open.remove(&child);
-                    }
+        let mut entries = self.stream_entries(dir);
+        // A removed directory has no entries, but it has old versions.
+        while let Some(entry) = entries.try_next().await.if_found()?.flatten() {
+            let child = entry.dentry.inode;
+            if open.contains(&child) {
+                found.push((dir, child, entry.name, NameKind::Current));
+                if child.is_directory() && open.remove(&child) && open.is_empty() {
+                    return Ok(found);
                 }
             }
         }
-        let mut next = Some(None);
-        while let Some(after) = next.take().filter(|_| !open.is_empty()) {
-            let page = self.snapshots(dir, after, LIST_ENTRIES_MAX).await?;
-            let last = page.snapshots.last().filter(|_| page.more);
-            next = last.map(|last| Some(last.key.clone()));
-            for old in page.snapshots {
-                if old.owned && open.contains(&old.inode) {
-                    found.push((dir, old.inode, old.key.name, NameKind::Old(old.removed)));
-                }
+        let mut versions = self.stream_old_versions(dir);
+        while let Some(old) = versions.try_next().await? {
+            if old.owned && open.contains(&old.inode) {
+                found.push((dir, old.inode, old.key.name, NameKind::Old(old.removed)));
             }
         }
         Ok(found)

@@ -1,4 +1,4 @@
-//! Errors that name the entry of a tree at which an operation failed.
+//! Errors within a tree: they name the affected entry, and a vanished entry often is no error.
 
 use std::io;
 use std::path::{Path, PathBuf};
