@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use eggs_cluster::GroupError;
+use eggs_proto::conversion::ConversionScope;
 use eggs_proto::registry::{GetMap, GetRateAllowance, Heartbeat, RegistryRequest};
-use eggs_proto::{GroupId, MapPart, NodeId};
+use eggs_proto::settings::SettingChange;
+use eggs_proto::{GroupId, InodeId, MapPart, NodeId, Time};
 use eggs_rpc::test_cluster::named;
 
 use crate::authority::start_registry;
@@ -35,7 +37,10 @@ const RIGHTS: &[(&str, &str)] = &[
     ("shard, gc", "NoteData"),
     ("own blocks", "ReportDamage"),
     ("own gc", "ReportWork"),
-    ("gc", "NoteReview ListDamageReporters"),
+    (
+        "gc",
+        "NoteReview ListDamageReporters ChangeSetting/converted",
+    ),
     (
         "",
         "SetServiceState ChangeSetting SetQuota RaiseLevel NoteRecovery IssueIdentity \
@@ -74,6 +79,15 @@ fn all_requests(about: &str) -> BTreeMap<&'static str, RegistryRequest> {
         services: Vec::new(),
     };
     all.insert("Heartbeat/leads", of_leader.into());
+    let converted = SettingChange::Converted {
+        scope: ConversionScope {
+            dir: InodeId::ROOT,
+            file: None,
+        },
+        requested: Time(1),
+        parts: Default::default(),
+    };
+    all.insert("ChangeSetting/converted", converted.into());
     all
 }
 
