@@ -115,7 +115,7 @@ pub fn name_request(kind: &'static str) {
     let _ = CURRENT.try_with(|context| {
         context.request.set(kind);
         if let Some(span) = &context.span {
-            span.record("otel.name", kind);
+            export::rename_span(span, kind);
         }
     });
 }

@@ -10,6 +10,8 @@ pub(crate) const fn is_enabled() -> bool {
 
 pub(crate) const fn start_root_span(_: &Span, _: Option<NonZeroU64>) {}
 
+pub(crate) const fn rename_span(_: &Span, _: &'static str) {}
+
 pub(crate) const fn span_id(_: &Span) -> Option<NonZeroU64> {
     None
 }

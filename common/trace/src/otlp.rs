@@ -75,6 +75,11 @@ pub(crate) fn start_root_span(span: &Span, caller: Option<NonZeroU64>) {
     span.context();
 }
 
+/// The field `otel.name` has no effect once a span has started.
+pub(crate) fn rename_span(span: &Span, name: &'static str) {
+    span.context().span().update_name(name);
+}
+
 /// Returns `None` if the span is not exported.
 pub(crate) fn span_id(span: &Span) -> Option<NonZeroU64> {
     let ids = span.context().span().span_context().clone();

@@ -197,7 +197,14 @@ mod tests {
         context.scope(work).await;
         assert_eq!(
             told(&recorder),
-            ["a", "  a1", "    a11", "  a2: no", "b: cancelled", "  b1"]
+            [
+                "a: no",
+                "  a1",
+                "    a11",
+                "  a2: no",
+                "b: cancelled",
+                "  b1"
+            ]
         );
     }
 
