@@ -10,47 +10,48 @@ use eggs_proto::StorageClass;
 #[derive(Clone, Debug, clap::Parser)]
 #[command(name = "eggsblocks", version)]
 pub struct Args {
-    /// Number of this process among all eggsblocks
+    /// Number of this block server, unique in the cluster
     #[arg(long)]
     pub id: u32,
-    /// Number of the failure domain, by default a host
+    /// Number of the failure domain. Give disks that can fail together, such as those of one host,
+    /// the same number
     #[arg(long)]
     pub domain: u32,
-    /// Directory of this process; relative disk paths start here
+    /// State directory of this server. Relative disk paths are resolved against it
     #[arg(long)]
     pub dir: PathBuf,
-    /// Address to serve on
+    /// Address to listen on
     #[arg(long)]
     pub listen: SocketAddr,
-    /// Address that others reach us at, if it is not the one we listen on
+    /// Address at which clients reach this server [default: that of --listen]
     #[arg(long)]
     pub advertise: Option<SocketAddr>,
     /// Addresses of the registry, separated by commas
     #[arg(long, value_delimiter = ',', required = true)]
     pub registry: Vec<SocketAddr>,
-    /// File with the credential of this process, which replaces it at each renewal
+    /// File with the credential of this server. The server rewrites it at each renewal
     #[arg(long)]
     pub secret_file: PathBuf,
     /// Let clients send and receive content without encryption, after the handshake. That saves
     /// processor time, but the network can then read and alter content. Servers always encrypt
     #[arg(long, env = "EGGS_CLEAR_CONTENT")]
     pub clear_content: bool,
-    /// A disk, as in `hdd:PATH` or `flash:PATH`; made when missing
+    /// A disk to serve: `hdd:PATH` or `flash:PATH`. A new path is initialized as an empty disk
     #[arg(long = "disk", required = true)]
     pub disks: Vec<DiskArg>,
-    /// Most bytes of blocks on each disk, for disks that share a file system
+    /// Capacity limit of each disk in bytes, for disks that share a file system
     #[arg(long)]
     pub disk_capacity: Option<u64>,
-    /// Bytes of each file system that blocks never use [default: a hundredth, at most 1 GiB]
+    /// Bytes to keep free on each file system [default: 1 %, at most 1 GiB]
     #[arg(long)]
     pub disk_reserve: Option<u64>,
-    /// Blocks of at least so many bytes are written past the page cache
+    /// Size in bytes from which blocks are written with direct I/O, bypassing the page cache
     #[arg(long, default_value_t = eggs_block_store::DiskOptions::DIRECT_BYTES_MIN)]
     pub direct_bytes_min: u64,
-    /// Most small blocks of each disk that share files; each takes 30 bytes of memory
+    /// Maximum number of small blocks per disk in pack files. Each takes 30 bytes of memory
     #[arg(long, default_value_t = eggs_block_store::DiskOptions::PACKED_BLOCKS_MAX)]
     pub packed_blocks_max: usize,
-    /// Most connections of clients [default: one for each 256 KiB of memory, at least 16384]
+    /// Maximum number of client connections [default: one per 256 KiB of memory, at least 16384]
     #[arg(long, value_name = "N")]
     pub connections_max: Option<std::num::NonZeroUsize>,
     /// Threads that serve the network [default: one for each core, at most 8]

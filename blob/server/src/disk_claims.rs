@@ -29,7 +29,7 @@ impl DiskStanding {
     pub(crate) fn new(disk: &Disk) -> anyhow::Result<Self> {
         let location = location_of(disk.path());
         Ok(Self {
-            location: location.with_context(|| format!("look at {}", disk.path().display()))?,
+            location: location.with_context(|| format!("stat {}", disk.path().display()))?,
             is_missing: AtomicBool::new(false),
             is_copy: AtomicBool::new(false),
             marked_at: Mutex::new(None),
@@ -58,7 +58,7 @@ impl DiskStanding {
         let mut marked_at = self.marked_at.lock();
         if !is_missing && marked_at.is_none_or(|at| at.elapsed() >= MARK_PAUSE) {
             let advanced = disk.advance_mark().unwrap_or_else(|error| {
-                tracing::warn!(%service, %path, %error, "cannot renew the mark of a disk");
+                tracing::warn!(%service, %path, %error, "cannot write the file `mark` of a disk");
                 true
             });
             *marked_at = advanced.then(Instant::now);

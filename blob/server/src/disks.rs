@@ -75,8 +75,8 @@ impl ServedDisks {
                 }
                 (Err(error), Some(note)) if error.is_of_the_disk() => {
                     left_out += 1;
-                    tracing::error!(%error, note = %note.display(), "a disk is left out: mount or mend it \
-                        and start eggsblocks again, or remove its note to have a new disk made in its place");
+                    tracing::error!(%error, note = %note.display(), "a disk is left out: mount or repair it \
+                        and start eggsblocks again, or delete the file in `note` to initialize an empty disk there");
                 }
                 (Err(error), Some(_) | None) => return Err(error.into()),
             }
@@ -92,7 +92,7 @@ impl ServedDisks {
     pub fn new(disks: Vec<Disk>) -> anyhow::Result<Self> {
         let mut served = BTreeMap::new();
         for disk in disks {
-            let usage = disk.usage().context("read how full a disk is")?;
+            let usage = disk.usage().context("read the free space of a disk")?;
             tracing::info!(service = %disk.service(), path = %disk.path().display(),
                 class = %disk.class(), blocks = usage.blocks, used_bytes = usage.used_bytes,
                 available_bytes = usage.available_bytes, "disk opened");

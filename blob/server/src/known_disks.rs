@@ -75,7 +75,7 @@ impl KnownDisks {
         };
         if let Err(error) = write() {
             tracing::warn!(%error, note = %note.display(), disk = %path.display(),
-                "a disk could not be noted: should it be gone at the next start, a new one is made in its place");
+                "cannot record a disk in known-disks; if it is not mounted at the next start, eggsblocks initializes an empty disk at its path");
         }
     }
 }

@@ -21,7 +21,7 @@ metric_table! {
         pub(crate) stored: Gauge = "eggs_blocks_stored_blocks", "Blocks";
         pub(crate) tombstones: Gauge = "eggs_blocks_erased_tombstones", "Tombstones of erased blocks";
         pub(crate) reports: CounterBy = "eggs_blocks_damage_reports_total",
-            "Reports of damage by what came of them: found, whole, unknown, or known and refused without a look";
+            "Damage reports by result: found, whole or unknown after a check; known or refused without one";
         pub(crate) damaged: Gauge = "eggs_blocks_damaged_blocks",
             "Blocks that readers reported and that were found damaged, waiting to be healed";
         pub(crate) io_errors: Gauge = "eggs_blocks_io_errors", "I/O errors since the start";

@@ -82,7 +82,7 @@ async fn run(args: Args, stop: CancellationToken) -> anyhow::Result<()> {
         devices: disks.devices(),
         http: http_address,
         location: ProcessLocation {
-            directory: location_of(&args.dir).context("look at the directory of the process")?,
+            directory: location_of(&args.dir).context("stat the directory of --dir")?,
             listen: Some(server.local_addr()),
             disks: Some(Arc::new(disks.clone())),
         },

@@ -224,7 +224,7 @@ impl Disk {
     pub(crate) fn fence(&self, action: &'static str, source: io::Error) -> StoreError {
         if !self.fenced.swap(true, Ordering::AcqRel) {
             tracing::error!(disk = %self.paths.root.display(), service = %self.label.service, action,
-                error = %source, "a change failed: the disk takes no writes until eggsblocks is started again");
+                error = %source, "a write or fsync failed: the disk takes no writes until you check it and restart eggsblocks");
         }
         self.failed(action, source)
     }

@@ -99,7 +99,7 @@ pub enum StoreError {
     },
     /// An earlier fsync or change failed, so the disk acknowledges no writes.
     #[error(
-        "the disk is fenced because it failed to carry out a change; restart eggsblocks after checking the disk"
+        "the disk is fenced after a failed write or fsync; restart eggsblocks after checking the disk"
     )]
     Fenced,
     /// The path of the disk no longer leads to it.

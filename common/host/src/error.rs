@@ -57,20 +57,20 @@ pub enum HostError {
     /// The registry does not know a name that it has bound.
     #[error(
         "the registry does not know {0}, although it has bound this name. It belongs to another cluster (check --registry), \
-         or was created anew. If a disk of a registry process is not mounted, stop that process, mount it and start it again. \
+         or was recreated empty. If a disk of a registry process is not mounted, stop that process, mount it and start it again. \
          If all its disks are lost, start the registry with --found-anew (`eggsrun --dir DIR --found-anew`)"
     )]
     NameUnknown(NodeId),
     /// All data of the existing registry are missing.
     #[error(
-        "there has been a registry, but the directory of {0} is empty (--dir), and so are those of all the others, if there \
-         are others. If a disk is not mounted, mount it and start this process again. If all is lost, found the registry \
-         anew: `eggsrun --dir DIR --found-anew`; without eggsrun, --found-anew instead of --join"
+        "this cluster had a registry, but the directory of {0} is empty (--dir), and no other registry process has \
+         data. If a disk is not mounted, mount it and start this process again. If all disks are lost, create an \
+         empty registry: `eggsrun --dir DIR --found-anew`; without eggsrun, --found-anew instead of --join"
     )]
     NothingLeft(NodeId),
     /// A recovery has founded the groups anew without this process.
     #[error(
-        "the cluster was recovered without {0} (`eggscli meta recover`), so its replicas are void and it must not start \
+        "the cluster was recovered without {0} (`eggscli meta recover`), so its replicas are obsolete and it must not start \
          again. Move its directory away. If it is not replaced yet, {remedy}", remedy = remedy(*.0)
     )]
     Superseded(NodeId),
@@ -91,6 +91,6 @@ fn if_alone(node: NodeId) -> &'static str {
     if node.role() != ProcessRole::Registry {
         return "";
     }
-    ". If it was the only process of the registry, remove the directory and found the registry anew: \
+    ". If it was the only process of the registry, remove the directory and create an empty registry: \
      `eggsrun --dir DIR --found-anew`"
 }

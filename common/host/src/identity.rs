@@ -67,7 +67,7 @@ impl ReplicaHost {
         let node = self.identity.node;
         let grace = self.rebuild_empty_after;
         let grace = grace.ok_or(HostError::NameTaken(node))?;
-        let what = "the directory is empty, but another one has acted as this process";
+        let what = "the directory is empty, but this process has used another directory before";
         self.wait_for_objections(what, grace).await;
         self.succeed().await
     }
@@ -79,7 +79,7 @@ impl ReplicaHost {
             if !self.trusted_file().exists() {
                 tracing::warn!(
                     node = %self.identity.node,
-                    "has given up its store, and is rebuilt from the other replicas. If none is left, type `touch {}` and \
+                    "this process has marked its store as lost, and is rebuilt from the other replicas. If none is left, type `touch {}` and \
                      start this process again", self.trusted_file().display()
                 );
                 return self.succeed().await;
@@ -110,7 +110,7 @@ impl ReplicaHost {
         let node = self.identity.node;
         tracing::warn!(
             %node, dir = %self.directory.path.display(), seconds = grace.as_secs(), remedy = remedy(node),
-            "{what}. If that is not lost (a disk that is not mounted, a wrong --dir), stop this process now; otherwise it \
+            "{what}. If a disk is not mounted or --dir is wrong, stop this process now; otherwise it \
              gives up its name and is rebuilt"
         );
         tokio::time::sleep(grace).await;
@@ -159,7 +159,7 @@ impl ReplicaHost {
                 Err(error) => error.to_string(),
             };
             if why != told {
-                tracing::warn!(lost = %old, why, "has to wait for its new name");
+                tracing::warn!(lost = %old, why, "this process waits for the registry to assign its new name");
                 told = why;
             }
             tokio::time::sleep(PAUSE).await;

@@ -133,7 +133,7 @@ pub enum LabelError {
         found: u32,
     },
     /// The system gives no random numbers.
-    #[error("the system gives no random numbers")]
+    #[error("cannot get random numbers from the kernel")]
     NoEntropy,
     /// The label cannot be read.
     #[error(
@@ -252,7 +252,7 @@ impl DataDirectory {
         places: Vec<NodeId>,
     ) -> Result<ProcessIdentity, LabelError> {
         lost_store::put_away(&self.path)
-            .map_err(|source| failed("put away the lost store in", &self.path, source))?;
+            .map_err(|source| failed("move aside the lost store in", &self.path, source))?;
         let identity = ProcessIdentity {
             node,
             incarnation: identity.given_up.unwrap_or(identity.incarnation),

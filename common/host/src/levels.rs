@@ -31,8 +31,12 @@ pub(crate) async fn note_levels(cluster: ClusterClient, directory: DataDirectory
                 tracing::info!(%level, "the cluster has a new feature level");
                 noted = level;
             }
-            Ok(Err(error)) => tracing::warn!(%error, "cannot record the level of the cluster"),
-            Err(error) => tracing::warn!(%error, "cannot record the level of the cluster"),
+            Ok(Err(error)) => {
+                tracing::warn!(%error, "cannot write the feature level to the label of --dir")
+            }
+            Err(error) => {
+                tracing::warn!(%error, "cannot write the feature level to the label of --dir")
+            }
         }
     }
 }

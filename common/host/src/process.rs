@@ -216,7 +216,7 @@ impl ReplicaHost {
         let node = self.identity.node;
         match self.directory.give_up(self.identity.clone()) {
             Ok(_) => {
-                tracing::warn!(%node, "its store has rotten: with its next start it is rebuilt");
+                tracing::warn!(%node, "the store is corrupt; the next start rebuilds it from the other replicas");
             }
             Err(error) => tracing::warn!(%node, %error, "cannot mark the store as damaged"),
         }

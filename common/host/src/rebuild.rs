@@ -60,7 +60,7 @@ impl Rebuild {
                 count != remaining_groups.len() && at.elapsed() > PROGRESS_LOG_INTERVAL
             }) {
                 let node = self.node;
-                tracing::info!(%node, groups = remaining_groups.len(), "is being rebuilt");
+                tracing::info!(%node, groups = remaining_groups.len(), "this process is being rebuilt");
                 logged = Some((remaining_groups.len(), Instant::now()));
             }
             if remaining_groups.is_empty() && self.retire().await {

@@ -197,7 +197,7 @@ async fn refound_groups(node: &Node, plan: &RecoveryPlan) -> bool {
     });
     let failure = join_all(refounding).await.into_iter().flatten().next();
     if let Some((group, error)) = &failure {
-        tracing::warn!(%group, %error, "a group is not founded anew yet; trying on");
+        tracing::warn!(%group, %error, "the recovery of a group failed; retrying");
     }
     failure.is_none()
 }

@@ -53,7 +53,7 @@ impl ReplicaHost {
     pub(crate) async fn reset_check(&self) -> Option<ResetCheck> {
         let node = self.identity.node;
         if self.trusted_file().exists() {
-            tracing::warn!(%node, "starts with its store even if that is an older copy");
+            tracing::warn!(%node, "the file `trusted` exists, so this process uses its store even if that is an older copy");
             return Some(ResetCheck::Off);
         }
         if self.is_marked_as_reset() {

@@ -35,7 +35,9 @@ pub enum StartError {
     },
     /// The log ends before the last entry that this replica acknowledged: the disk has lost data.
     /// This identity must never vote again.
-    #[error("lost disk: the log ends before what was promised ({0}); do not reuse this identity")]
+    #[error(
+        "lost disk: the Raft log lacks acknowledged entries ({0}); the process needs a new name"
+    )]
     LostDisk(String),
     /// The store lacks a batch that this process had synced. It is an older copy.
     #[error("the store was reset to an older copy: it lacks batch {0}, which it had reported")]

@@ -41,7 +41,7 @@ pub enum RpcError {
         verdict: AdmissionVerdict,
     },
     /// The two sides have no protocol version in common, or the server speaks another protocol.
-    #[error("{address} cannot be understood: {reason}")]
+    #[error("{address} speaks an incompatible protocol: {reason}")]
     Version {
         /// Address of the server.
         address: SocketAddr,

@@ -107,7 +107,7 @@ impl FoundingGate {
         }
         if let Some((path, replace)) = &self.0.file {
             replace(path, format!("{record}\n").as_bytes()).inspect_err(|error| {
-                tracing::warn!(path = %path.display(), %error, "cannot store the new founding");
+                tracing::warn!(path = %path.display(), %error, "cannot write the file `founding` after a recovery");
             })?;
         }
         self.0.record.send_replace(record);

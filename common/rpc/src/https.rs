@@ -86,7 +86,9 @@ impl HttpsAcceptor {
             *at = Instant::now();
             match read_config(&self.certificate, &self.key) {
                 Ok(new) => *config = new,
-                Err(error) => tracing::warn!(%error, "the previous certificate stays in use"),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot reload the TLS certificate; the previous one stays in use")
+                }
             }
         }
         config.clone()

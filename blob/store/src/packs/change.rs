@@ -34,7 +34,7 @@ impl Disk {
         }
         self.packing.get_or_init(|| {
             self.prepare_packs().unwrap_or_else(|error| {
-                tracing::warn!(%error, "each small block gets a file of its own until the next start");
+                tracing::warn!(%error, "cannot use pack files; each small block gets its own file until eggsblocks restarts");
                 false
             })
         });

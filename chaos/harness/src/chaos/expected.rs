@@ -31,7 +31,7 @@ const EXPECTED: &[ExpectedError] = &[
     },
     ExpectedError {
         nemeses: &["fsync", "all"],
-        text: "a change failed: the disk takes no writes",
+        text: "a write or fsync failed: the disk takes no writes",
         why: "what an fsync failed for may be lost: the disk of blocks waits for an operator",
     },
     ExpectedError {

@@ -292,7 +292,7 @@ fn all_metadata_is_lost_and_comes_back() -> Result<()> {
     lose_all_metadata(&cluster)?;
     let refused = cluster.start_again();
     let said = format!("{refused:?}");
-    ensure!(said.contains("there has been a registry"), "{said}");
+    ensure!(said.contains("this cluster had a registry"), "{said}");
     cluster.start_with(&["--found-anew"])?;
     cluster.wait_healthy()?;
     ensure!(

@@ -51,7 +51,9 @@ fn health_shows_a_returning_replica_until_it_has_caught_up() -> Result<()> {
         fs::create_dir(&staged)?;
         signal_others(cluster, Signal::CONT)?;
         until("the transfer fails", BOUND, || {
-            cluster.log("shard2").contains("cannot be staged")
+            cluster
+                .log("shard2")
+                .contains("cannot write a received checkpoint")
         })?;
         cluster.follow(PAGE.section("Watch the progress")?, &[2])?;
 

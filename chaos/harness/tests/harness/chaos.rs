@@ -229,7 +229,7 @@ fn an_error_in_a_log_that_no_fault_explains_is_a_violation() -> Result<()> {
     })?;
     ensure!(report.outcome == HistoryOutcome::Violated, "{report:#?}");
     let told = |problem: &String| {
-        problem.starts_with("an unexpected ERROR") && problem.contains("a change failed")
+        problem.starts_with("an unexpected ERROR") && problem.contains("a write or fsync failed")
     };
     ensure!(report.problems.iter().any(told), "{report:#?}");
     ensure!(report.verdict.findings.is_empty(), "{report:#?}");

@@ -63,7 +63,7 @@ fn a_reset_host_waits_for_the_newer_one_and_is_rebuilt() -> Result<()> {
         reset(cluster, SHARDS)?;
         start(cluster, SHARDS, &[1, 2])?;
         until("shard1 waits", BOUND, || {
-            cluster.log("shard1").contains("wait for its new name")
+            cluster.log("shard1").contains("to assign its new name")
         })?;
         cluster.wait_for_status("GROUP_WITHOUT_QUORUM")?;
         cluster.follow(PAGE.section("Let it be rebuilt")?, &[0])?;

@@ -65,6 +65,6 @@ fn a_state_that_rots_is_found_and_mended_under_load() -> Result<()> {
     check_moved(&cluster, count)?;
     cluster.wait_healthy()?;
     let log = fs::read_to_string(cluster.dir().join("log/shard1.log")).context("read a log")?;
-    ensure!(log.contains("its store has rotten"), "it does not say so");
+    ensure!(log.contains("the store is corrupt"), "it does not say so");
     Ok(())
 }

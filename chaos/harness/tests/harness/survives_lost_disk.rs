@@ -122,7 +122,7 @@ fn a_registry_of_one_that_lost_its_disk_is_founded_anew_only_if_told() -> Result
     let log = cluster.dir().join("log/shuckle0.log");
     until("it says that it founds nothing", BOUND, || {
         let said = fs::read_to_string(&log).unwrap_or_default();
-        said.contains("there has been a registry")
+        said.contains("this cluster had a registry")
     })?;
     cluster.eggsrun(&["stop"])?.ok()?;
     let refused = format!("{:?}", cluster.start_again());
@@ -138,7 +138,7 @@ fn a_registry_of_one_that_lost_its_disk_is_founded_anew_only_if_told() -> Result
     until("it founds nothing again", BOUND, || {
         let said = fs::read_to_string(&log).unwrap_or_default();
         let new = said.get(before..).unwrap_or_default();
-        new.contains("there has been a registry")
+        new.contains("this cluster had a registry")
     })?;
     Ok(())
 }

@@ -117,7 +117,7 @@ impl ForkGuard {
             ForkVerdict::Forked => {
                 tracing::error!(
                     group = %eggs_proto::GroupId(replica.group), entry = claim.last.index(),
-                    "the leader lacks acknowledged entries; this replica keeps them and takes no part"
+                    "the leader lacks acknowledged entries; this replica keeps them and stops voting: see `eggscli status`"
                 );
                 self.log.note_fork();
                 PeerResponse::Forked

@@ -146,7 +146,7 @@ impl ResetWitness {
         if state.is_trusted || (state.took_part && was_away) {
             tracing::warn!(
                 by,
-                "this store was reset to an older copy, and goes on; `eggscli status` shows if changes are missing"
+                "this store was reset to an older copy, and stays in use; `eggscli status` shows if changes are missing"
             );
             if state.lost.len() < PEERS_MAX {
                 state.lost.insert(peer, lost);
@@ -180,7 +180,7 @@ impl ResetWitness {
         }
         let was_reset = verdict != ResetVerdict::Intact;
         if was_reset && state.reset_peers.insert(peer, Instant::now()).is_none() {
-            tracing::warn!(%peer, "a peer has taken part after it was reset to an older copy");
+            tracing::warn!(%peer, "a peer has joined its groups after its store was reset to an older copy");
         }
         // Responses may overtake each other.
         let is_newer = |new: &StorePosition| was_reset || known.is_none_or(|k| k.batch < new.batch);

@@ -230,7 +230,7 @@ impl CheckpointReceiver {
     }
 
     fn not_staged(&self, cause: &std::io::Error) -> PeerResponse {
-        tracing::warn!(group = %self.group, %cause, "a checkpoint cannot be staged");
+        tracing::warn!(group = %self.group, %cause, "cannot write a received checkpoint to disk");
         PeerResponse::CheckpointRestart
     }
 

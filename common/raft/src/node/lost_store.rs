@@ -71,7 +71,7 @@ pub fn put_away(dir: &Path) -> io::Result<()> {
     fs::rename(&store, &away)?;
     sync_directory(dir)?;
     if !may_stay(&away, dir) {
-        tracing::warn!(dir = %away.display(), "removes the old damaged store, because the new one needs its space");
+        tracing::warn!(dir = %away.display(), "removing the old damaged store, because the new one needs its space");
         remove(dir)?;
     }
     Ok(())

@@ -83,7 +83,7 @@ fn read_twice(node: &Weak<NodeInner>, dir: &Path) -> bool {
                 };
                 if can_be_rebuilt(&node) {
                     node.fatal
-                        .report(format!("its state was read back: {error}"));
+                        .report(format!("a scrub of the state files failed: {error}"));
                     return false;
                 }
                 tracing::error!(

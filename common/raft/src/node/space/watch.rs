@@ -75,7 +75,9 @@ fn note(node: &NodeInner, disk: &DiskSpace, thresholds: &SpaceThresholds, decide
     match decided {
         ReserveAction::Keep => {}
         ReserveAction::Make(bytes) => tracing::info!(%dir, bytes, "reserved disk space"),
-        ReserveAction::GiveBack => tracing::warn!(%dir, "released the reserved disk space"),
+        ReserveAction::GiveBack => {
+            tracing::warn!(%dir, "the metadata disk is full, so the server released the reserved disk space")
+        }
     }
     if level > before {
         tracing::warn!(%dir, available_bytes, ?level, "little space is left for metadata");

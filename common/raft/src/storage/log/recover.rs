@@ -80,7 +80,7 @@ fn once_through() -> ReadOptions {
 fn check_mark(found: DurableMark, promised: DurableMark) -> Result<(), StartError> {
     if found.number < promised.number && !planted(Bug::LostTailAccepted) {
         return Err(StartError::LostDisk(format!(
-            "batch {} was promised, the log ends with batch {}",
+            "batch {} was synced, but the log ends with batch {}",
             promised.number, found.number
         )));
     }

@@ -48,7 +48,7 @@ impl StateDb {
         applied: &AppliedState,
     ) -> Result<(), Fault> {
         let Some(last) = &applied.last else {
-            return Err(Fault::Damaged("a checkpoint of nothing".into()));
+            return Err(Fault::Damaged("a checkpoint has no last entry".into()));
         };
         let file = staged.path.file_name().and_then(|name| name.to_str());
         let note = InstallNote {
