@@ -68,8 +68,9 @@ async fn receive_posts(collector: TcpListener, bodies: &mut Vec<u8>) {
 /// Takes a protobuf field of less than 128 bytes, if it comes next.
 fn take_field<'a>(bytes: &mut &'a [u8], number: u8) -> Option<&'a [u8]> {
     let (length, rest) = bytes.strip_prefix(&[number << 3 | 2])?.split_first()?;
+    let (field, rest) = rest.split_at_checked(usize::from(*length))?;
     *bytes = rest;
-    bytes.split_off(..usize::from(*length))
+    Some(field)
 }
 
 #[tokio::test]
