@@ -28,8 +28,9 @@ pub struct DiskList {
     pub warning: Option<AdminError>,
 }
 
+/// A disk as the cluster map describes it.
 #[derive(Debug, Serialize)]
-pub(crate) struct DiskReport {
+pub struct DiskReport {
     #[serde(serialize_with = "as_text")]
     service: BlockServiceId,
     node: String,
@@ -42,6 +43,7 @@ pub(crate) struct DiskReport {
     used_bytes: u64,
     available_bytes: u64,
     blocks: u64,
+    last_seen_ms: u64,
     #[serde(flatten)]
     health: Option<DiskHealth>,
 }
@@ -92,7 +94,8 @@ pub async fn set_disk_state(
 }
 
 impl DiskReport {
-    pub(crate) fn new(info: &BlockServiceInfo) -> Self {
+    /// Describes a disk, without its I/O errors and latencies.
+    pub fn new(info: &BlockServiceInfo) -> Self {
         Self {
             service: info.service,
             node: info.node.to_string(),
@@ -103,6 +106,7 @@ impl DiskReport {
             used_bytes: info.used_bytes,
             available_bytes: info.available_bytes,
             blocks: info.blocks,
+            last_seen_ms: info.last_seen.0,
             health: None,
         }
     }

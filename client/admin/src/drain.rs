@@ -194,10 +194,10 @@ mod tests {
         };
         assert_eq!(objection(&map_of(16, 100, 50), 14), None);
         let narrow = objection(&map_of(15, 100, 50), 14).unwrap();
-        assert!(narrow.starts_with("13 failure domains with hdd disks"));
+        assert!(narrow.starts_with("13 failure domains with HDD disks"));
         let full = map_of(16, 100, 10);
         let no_room = objection(&full, 14).unwrap();
-        assert!(no_room.ends_with("hdd disks have room for 140B"));
+        assert!(no_room.ends_with("HDD disks have room for 140B"));
         assert_eq!(
             DrainCapacity::new(&full, &leaving, hdd),
             DrainCapacity {

@@ -39,7 +39,7 @@ export function diskList(section, scope) {
       ["Device", "mono", (disk) => titled(disk.directory, tail(disk.device || disk.directory))],
       place,
       ["Serial", "mono serial", (disk) => titled(disk.model, disk.serial)],
-      ["Block service", "mono wide", (disk) => titled(`${disk.node} in ${disk.domain}`, disk.service)],
+      ["Block service", "mono wide", (disk) => titled(`${disk.node} in ${disk.failure_domain}`, disk.service)],
       ["Class", "wide", (disk) => disk.class],
       ["State", "", state],
       ["Space taken", "space wide", fillBar],

@@ -1,7 +1,8 @@
 //! How full a disk is, and whether a change is worth a new epoch.
 
 /// How full a disk is.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
 pub enum FillLevel {
     /// At least 5 % can be written.
     Roomy,

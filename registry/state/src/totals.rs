@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use eggs_proto::{ClusterMap, FailureDomainId, PAGE_BYTES, ServiceState, StorageClass};
 
 /// Sums over the block services of one class.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct ClassTotals {
     /// Capacity of the disks in bytes, without decommissioned ones.
     pub capacity_bytes: u64,

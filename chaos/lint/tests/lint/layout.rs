@@ -98,6 +98,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "eggs-registry-server",
         &[
+            "eggs-admin",
             "eggs-client",
             "eggs-console",
             "eggs-durable",

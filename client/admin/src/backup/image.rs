@@ -138,8 +138,7 @@ impl StoredPiece {
 
 /// Names a row in an image.
 pub(super) fn show_key(key: &StateKey) -> (u8, String) {
-    let hex = key.key.iter().map(|byte| format!("{byte:02x}"));
-    (key.table, hex.collect())
+    (key.table, eggs_proto::hex::to_hex(&key.key))
 }
 
 /// Returns the name that images record for the client's cluster.

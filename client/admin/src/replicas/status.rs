@@ -6,7 +6,7 @@ use std::fmt::{self, Display};
 use eggs_client::{Client, ClientError};
 use eggs_proto::meta::{MetaReply, MetaRequest, ReplicaInfo};
 use eggs_proto::{CallError, GroupId, NodeId, NodeInfo};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::{StreamExt as _, stream};
 use serde::Serialize;
 
 use super::placement::metadata_servers;
@@ -83,15 +83,16 @@ pub async fn fetch_replicas(
     only_group: Option<GroupId>,
 ) -> AdminResult<ReplicaReport> {
     let map = fetch_map(client).await?;
-    let servers = stream::iter(metadata_servers(&map));
-    let answers = servers.map(|server| ask_for_replicas(client, server.node));
-    let answers: Vec<_> = answers.buffered(SERVERS_IN_FLIGHT).try_collect().await?;
+    let nodes = stream::iter(metadata_servers(&map).map(|server| server.node));
+    let answers = nodes.map(async |node| (node, ask_for_replicas(client, node).await));
+    let answers: BTreeMap<_, _> = answers.buffer_unordered(SERVERS_IN_FLIGHT).collect().await;
     let rank = |group: &GroupStatus| (group.leader.is_some(), group.term, group.members_version);
-    let (mut best, mut servers) = (BTreeMap::new(), BTreeMap::new());
-    for (server, replicas) in metadata_servers(&map).zip(answers) {
-        servers.insert(server.node, (server, replicas.is_some()));
+    let (mut best, mut servers) = (BTreeMap::new(), Vec::new());
+    for (node, answer) in answers {
+        let replicas = answer?;
+        servers.extend(map.node(node).map(|server| (server, replicas.is_some())));
         for info in replicas.into_iter().flatten() {
-            let (status, known) = (GroupStatus::new(server.node, &info), best.get(&info.group));
+            let (status, known) = (GroupStatus::new(node, &info), best.get(&info.group));
             if known.is_none_or(|known| rank(known) < rank(&status)) {
                 best.insert(info.group, status);
             }
@@ -115,7 +116,7 @@ pub async fn fetch_replicas(
         }
     };
     Ok(ReplicaReport {
-        nodes: servers.into_values().map(summarize).collect(),
+        nodes: servers.into_iter().map(summarize).collect(),
         groups,
         only_group,
     })

@@ -31,14 +31,22 @@ const SHARDS_IN_FLIGHT: usize = 32;
 #[derive(Debug, Serialize)]
 pub struct StatusReport {
     health: HealthReport,
-    epoch: u64,
     #[serde(flatten)]
     statistics: Statistics,
+    #[serde(flatten)]
+    map: MapReport,
+    #[serde(flatten)]
+    source: StatusSource,
+}
+
+/// The cluster map as clients see it.
+#[derive(Debug, Serialize)]
+pub struct MapReport {
+    epoch: u64,
+    time_ms: u64,
     nodes: Vec<ProcessSummary>,
     services: DiskList,
     groups: Vec<GroupSummary>,
-    #[serde(flatten)]
-    source: StatusSource,
 }
 
 #[derive(Debug, Serialize)]
@@ -52,6 +60,8 @@ enum StatusSource {
 struct ProcessSummary {
     node: String,
     address: String,
+    started_ms: u64,
+    last_seen_ms: u64,
     last_seen_ms_ago: u64,
     leads: usize,
 }
@@ -82,21 +92,28 @@ pub async fn fetch_status(client: &Client) -> AdminResult<StatusReport> {
         }
     }
     let data = DamageSummary::fetch(client).await?;
-    let source = StatusSource::Leader { data };
-    Ok(StatusReport::new(health, &map, statistics, source))
+    Ok(StatusReport {
+        health,
+        statistics,
+        map: MapReport::new(&map),
+        source: StatusSource::Leader { data },
+    })
 }
 
 /// Asks any registry process for its last state. Returns `None` unless that shows a problem.
 pub async fn fetch_last_known_status(cluster: &ClusterClient) -> Option<StatusReport> {
     let known = cluster.last_known(Duration::from_secs(2)).await;
     let known = known.filter(|known| !known.health.findings.is_empty())?;
-    let unknown = Statistics {
-        unknown_shards: SHARD_COUNT,
-        ..Statistics::default()
-    };
     let answered_by = known.node.to_string();
-    let source = StatusSource::Replica { answered_by };
-    Some(StatusReport::new(known.health, &known.map, unknown, source))
+    Some(StatusReport {
+        health: known.health,
+        statistics: Statistics {
+            unknown_shards: SHARD_COUNT,
+            ..Statistics::default()
+        },
+        map: MapReport::new(&known.map),
+        source: StatusSource::Replica { answered_by },
+    })
 }
 
 /// The registry learns late of shards that have stopped, and never of those that only this host
@@ -133,17 +150,15 @@ pub const fn severity_name(severity: Severity) -> &'static str {
     }
 }
 
-impl StatusReport {
-    fn new(
-        health: HealthReport,
-        map: &ClusterMap,
-        usage: Statistics,
-        source: StatusSource,
-    ) -> Self {
+impl MapReport {
+    /// Describes a map.
+    pub fn new(map: &ClusterMap) -> Self {
         let leaders = || map.groups.iter().filter_map(|group| group.leader);
         let nodes = map.nodes.iter().map(|info| ProcessSummary {
             node: info.node.to_string(),
             address: info.address.clone(),
+            started_ms: info.started.0,
+            last_seen_ms: info.last_seen.0,
             last_seen_ms_ago: map.time.ms_since(info.last_seen),
             leads: leaders().filter(|leader| *leader == info.node).count(),
         });
@@ -153,16 +168,16 @@ impl StatusReport {
             replicas: to_strings(&info.replicas),
         });
         Self {
-            health,
             epoch: map.epoch.0,
-            statistics: usage,
+            time_ms: map.time.0,
             nodes: nodes.collect(),
             services: DiskList::new(map),
             groups: groups.collect(),
-            source,
         }
     }
+}
 
+impl StatusReport {
     /// Returns `Degraded` unless the leader of the registry reports a healthy cluster.
     pub fn verdict(&self) -> ReportVerdict {
         let has_leader = matches!(self.source, StatusSource::Leader { .. });
@@ -183,7 +198,7 @@ impl Display for StatusReport {
             StatusSource::Leader { data } => writeln!(f, "{data}{}", show_files(&self.statistics))?,
             StatusSource::Replica { answered_by } => {
                 writeln!(f, "\nthe processes, as {answered_by} last knew them:")?;
-                let mut nodes = self.nodes.iter();
+                let mut nodes = self.map.nodes.iter();
                 return nodes.try_for_each(|it| writeln!(f, "  {} {}", it.node, it.address));
             }
         }
@@ -194,7 +209,7 @@ impl Display for StatusReport {
             writeln!(f, "{class}: {used} used, {available} available of {total}")?;
         }
         let (mut table, mut led) = (TextTable::new("PROCESS|ADDRESS|>LAST SEEN|>LEADS"), 0);
-        for process in &self.nodes {
+        for process in &self.map.nodes {
             let seen = format!("{} ago", show_span(process.last_seen_ms_ago));
             table.add_row(&[&process.node, &process.address, &seen, &process.leads]);
             // The map keeps the last leader of a group, also after its death.
@@ -202,8 +217,12 @@ impl Display for StatusReport {
                 led += process.leads;
             }
         }
-        writeln!(f, "groups: {led} of {} have a leader", self.groups.len())?;
-        write!(f, "\n{table}\n{}", self.services)
+        writeln!(
+            f,
+            "groups: {led} of {} have a leader",
+            self.map.groups.len()
+        )?;
+        write!(f, "\n{table}\n{}", self.map.services)
     }
 }
 
@@ -245,5 +264,21 @@ mod tests {
         assert_eq!(line(SHARD_COUNT), unknown);
         assert!(line(0).starts_with("files: 7,") && !line(0).contains("answer"));
         assert!(line(3).contains("files: 7,") && line(3).contains("3 of 256 shards"));
+    }
+
+    #[test]
+    fn status_without_leader_is_degraded_and_has_flat_json() {
+        let answered_by = "shuckle1".into();
+        let report = StatusReport {
+            health: HealthReport::of(Vec::new()),
+            statistics: Statistics::default(),
+            map: MapReport::new(&ClusterMap::default()),
+            source: StatusSource::Replica { answered_by },
+        };
+        assert_eq!(report.verdict(), ReportVerdict::Degraded);
+        let json = serde_json::to_value(&report).unwrap();
+        assert_eq!(json["health"]["severity"], "ok");
+        assert_eq!(json["answered_by"], "shuckle1");
+        assert!(json["services"].is_array() && json["files"] == 0);
     }
 }

@@ -19,6 +19,7 @@ pub struct StorePosition {
 
 /// What is wrong with a replica. The worst kind comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum TroubleKind {
     /// It has acknowledged entries that its group has lost. It keeps them and takes no part.
     Forked,

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use eggs_admin::format::disk::show_state;
+use eggs_admin::reports::status::severity_name;
 use eggs_proto::StorageClass;
 use eggs_proto::registry::Severity;
 use eggs_registry_state::{ClusterTotals, GroupCondition, HEALTH_CODES};
 
-use crate::status::{AppliedState, group_state_name, severity_name, state_name};
+use crate::status::{AppliedState, group_state_name};
 
 eggs_obs::metric_table! {
     /// Gauges of the cluster's state.
@@ -119,7 +121,7 @@ impl RegistryMetrics {
     fn show_totals(&self, totals: &ClusterTotals) {
         self.services.clear();
         for (state, count) in &totals.states {
-            let label = [("state", state_name(*state))];
+            let label = [("state", show_state(*state))];
             self.services
                 .get_or_create(&label)
                 .set(signed(*count as u64));

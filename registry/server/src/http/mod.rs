@@ -20,11 +20,13 @@ use axum::http::{StatusCode, header};
 use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use eggs_admin::reports::status::MapReport;
 use eggs_console::Console;
 use eggs_obs::http::{HttpServer, answer_probe, answer_scrape};
+use eggs_proto::registry::Severity;
 use tokio_util::sync::CancellationToken;
 
-use crate::status::{AppliedState, MapJson, ScrapeTarget};
+use crate::status::{AppliedState, ScrapeTarget};
 pub(crate) use certificate::prepare_certificate;
 pub(crate) use web::HttpContext;
 
@@ -93,7 +95,7 @@ async fn status(State(web): State<Arc<HttpContext>>) -> Response {
 
 async fn map(State(web): State<Arc<HttpContext>>) -> Response {
     json(&web, StatusCode::OK, |seen| {
-        serde_json::to_vec(&MapJson::new(&seen.shared.view.map))
+        serde_json::to_vec(&MapReport::new(&seen.shared.view.map))
     })
 }
 
@@ -108,7 +110,7 @@ async fn cluster(State(web): State<Arc<HttpContext>>) -> Response {
     let mut status = StatusCode::OK;
     let response = json(&web, StatusCode::OK, |seen| {
         let health = seen.health_json();
-        if health.severity == "down" {
+        if health.severity == Severity::Down {
             status = StatusCode::SERVICE_UNAVAILABLE;
         }
         serde_json::to_vec(&health)

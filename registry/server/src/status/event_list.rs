@@ -1,20 +1,20 @@
 //! The JSON of `/api/v1/events`.
 
 use eggs_machine::{Fault, StoreRead};
+use eggs_proto::registry::Severity;
 use eggs_proto::sign_in::DashboardRole;
 use eggs_registry_state::{ClusterEvent, EventKind, EventNumber, LoggedEvent, latest_events};
 use serde::Serialize;
 
 use super::fleet::{HostFleet, HostLink};
 use super::listing::ListQuery;
-use super::parts::severity_name;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct EventJson {
     number: u64,
     time_ms: u64,
     kind: EventKind,
-    severity: &'static str,
+    severity: Severity,
     host: Option<HostLink>,
     text: String,
     detail: String,
@@ -62,7 +62,7 @@ impl EventPage {
             number: number.0,
             time_ms: time.0,
             kind: event.kind,
-            severity: severity_name(event.severity),
+            severity: event.severity,
             host: host_of(&event).cloned(),
             detail: visible_detail(&event, role).to_owned(),
             text: event.text,

@@ -7,6 +7,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
+use eggs_admin::format::disk::show_state;
+use eggs_admin::reports::status::severity_name;
 use eggs_machine::{Fault, StoreRead};
 use eggs_proto::activity::{DiskDevice, Traffic};
 use eggs_proto::registry::Severity;
@@ -17,7 +19,7 @@ use eggs_registry_state::{
 use serde::Serialize;
 
 use super::listing::{ListPage, ListQuery, natural_key};
-use super::parts::{ServiceJson, program_name, severity_name, state_name};
+use super::parts::{NodeJson, ServiceJson};
 
 /// Most processes and failure domains that the row of a host names.
 const NAMES_MAX: usize = 4;
@@ -109,12 +111,8 @@ pub(crate) struct HostDetailJson {
 
 #[derive(Debug, Serialize)]
 struct ProcessJson {
-    node: String,
-    program: &'static str,
-    address: String,
-    up: bool,
-    started_ms: u64,
-    seen_ago_ms: u64,
+    #[serde(flatten)]
+    process: NodeJson,
     rates: Option<RatesJson>,
 }
 
@@ -125,7 +123,6 @@ pub(crate) struct DiskJson {
     #[serde(flatten)]
     device: DiskDevice,
     host: HostLink,
-    domain: String,
 }
 
 impl RatesJson {
@@ -280,15 +277,10 @@ impl<'a> HostFleet<'a> {
         let host = self.hosts.iter().find(|host| host.id == id)?;
         let show = |info: &&NodeInfo| {
             let described = self.inventory.hosts.get(&info.node);
-            ProcessJson {
-                node: info.node.to_string(),
-                program: program_name(info.node.role()),
-                address: info.address.clone(),
-                up: self.view.is_up(info.node),
-                started_ms: described.map_or(info.started, |known| known.since).0,
-                seen_ago_ms: self.view.map.time.ms_since(info.last_seen),
-                rates: self.rates(&[*info]),
-            }
+            let mut process = NodeJson::new(self.view, info, 0);
+            process.started_ms = described.map_or(info.started, |known| known.since).0;
+            let rates = self.rates(&[*info]);
+            ProcessJson { process, rates }
         };
         Some(HostDetailJson {
             host: self.show_host(host),
@@ -321,7 +313,6 @@ impl<'a> HostFleet<'a> {
                 service: ServiceJson::new(disk, condition, seen_ago_ms),
                 device: device.cloned().unwrap_or_default(),
                 host: host.link(),
-                domain: disk.domain.to_string(),
             }
         })
     }
@@ -329,7 +320,7 @@ impl<'a> HostFleet<'a> {
     /// What a filter finds a disk by. Its state counts as the CLI spells it, too.
     fn disk_words(&self, disk: &BlockServiceInfo) -> String {
         let (service, node, domain, class) = (disk.service, disk.node, disk.domain, disk.class);
-        let state = state_name(disk.state);
+        let state = show_state(disk.state);
         let spelled = state.replace('_', "-");
         let mut words = format!(" {service} {node} {domain} {class} {state} {spelled}");
         if let Some(of) = self.inventory.devices.get(&service) {

@@ -7,7 +7,6 @@
 mod event_list;
 mod fleet;
 mod listing;
-mod map;
 mod overview;
 mod parts;
 mod scrape_targets;
@@ -17,7 +16,7 @@ use std::time::Duration;
 
 use eggs_proto::registry::{HealthFinding, HealthReport, Severity};
 use eggs_proto::{NodeId, ServiceState};
-use eggs_registry_state::ClusterTotals;
+use eggs_registry_state::{ClassTotals, ClusterTotals};
 use serde::Serialize;
 
 use crate::remedies::ProcessManager;
@@ -25,10 +24,9 @@ use crate::remedies::ProcessManager;
 pub(crate) use event_list::EventPage;
 pub(crate) use fleet::{HostFleet, HostInventory};
 pub(crate) use listing::{ListQuery, PAGE_ROWS};
-pub(crate) use map::MapJson;
 pub(crate) use overview::OverviewJson;
-use parts::{ClassJson, DomainJson, FindingJson, GroupJson, NodeJson};
-pub(crate) use parts::{group_state_name, severity_name, state_name};
+pub(crate) use parts::group_state_name;
+use parts::{DomainJson, GroupJson, NodeJson};
 pub(crate) use scrape_targets::ScrapeTarget;
 
 /// Age from which the state counts as out of touch.
@@ -80,10 +78,9 @@ pub(crate) struct StatusJson {
 /// `/health/cluster`, and part of the status.
 #[derive(Debug, Serialize)]
 pub(crate) struct HealthJson {
-    /// `ok`, `degraded` or `down`
-    pub severity: &'static str,
+    pub severity: Severity,
     pub headline: String,
-    pub findings: Vec<FindingJson>,
+    pub findings: Vec<HealthFinding>,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,8 +90,15 @@ struct TotalsJson {
     used_bytes: u64,
     blocks: u64,
     /// Number of disks by state; every state is there.
-    services: BTreeMap<&'static str, usize>,
+    services: BTreeMap<ServiceState, usize>,
     classes: Vec<ClassJson>,
+}
+
+#[derive(Debug, Serialize)]
+struct ClassJson {
+    class: String,
+    #[serde(flatten)]
+    totals: ClassTotals,
 }
 
 impl AppliedState {
@@ -134,9 +138,9 @@ impl AppliedState {
     pub(crate) fn health_json(&self) -> HealthJson {
         let health = self.health();
         HealthJson {
-            severity: severity_name(health.severity),
+            severity: health.severity,
             headline: headline(&health),
-            findings: health.findings.into_iter().map(FindingJson::new).collect(),
+            findings: health.findings,
         }
     }
 
@@ -160,13 +164,14 @@ impl AppliedState {
 
     /// The whole cluster in one document, for scripts.
     pub(crate) fn status(&self) -> StatusJson {
+        let show_node = |info| NodeJson::new(&self.shared.view, info, self.age_ms());
         StatusJson {
             served: self.served_by(),
             health: self.health_json(),
             totals: TotalsJson::new(&ClusterTotals::of(&self.shared.view.map)),
             groups: GroupJson::all(&self.shared.view),
             domains: DomainJson::all(&self.shared.view, self.age_ms()),
-            nodes: NodeJson::all(&self.shared.view, self.age_ms()),
+            nodes: self.shared.view.map.nodes.iter().map(show_node).collect(),
         }
     }
 
@@ -184,14 +189,18 @@ impl TotalsJson {
             ServiceState::Stale,
             ServiceState::Decommissioned,
         ];
+        let classes = totals.classes.iter().map(|(class, totals)| ClassJson {
+            class: class.to_string(),
+            totals: totals.clone(),
+        });
         let count = |state| totals.states.get(&state).copied().unwrap_or(0);
         Self {
             capacity_bytes: totals.capacity_bytes(),
             available_bytes: totals.available_bytes(),
             used_bytes: totals.used_bytes(),
             blocks: totals.blocks(),
-            services: states.map(|state| (state_name(state), count(state))).into(),
-            classes: totals.classes.iter().map(ClassJson::new).collect(),
+            services: states.map(|state| (state, count(state))).into(),
+            classes: classes.collect(),
         }
     }
 }

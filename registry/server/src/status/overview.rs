@@ -72,7 +72,7 @@ struct TroubleJson {
     /// The position of the group in the list.
     group: u16,
     node: String,
-    kind: &'static str,
+    kind: TroubleKind,
 }
 
 #[derive(Debug, Serialize)]
@@ -141,13 +141,7 @@ impl HostFleet<'_> {
         let show = |((group, node), kind): ((GroupId, NodeId), TroubleKind)| TroubleJson {
             group: group.0,
             node: node.to_string(),
-            kind: match kind {
-                TroubleKind::Forked => "forked",
-                TroubleKind::Stalled => "stalled",
-                TroubleKind::Differs => "differs",
-                TroubleKind::Lags => "lags",
-                TroubleKind::Unverified => "unverified",
-            },
+            kind,
         };
         GroupsJson {
             groups: GroupJson::all(self.view),

@@ -2,59 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use eggs_proto::registry::{HealthFinding, Latency, Severity};
-use eggs_proto::{
-    BlockServiceInfo, FailureDomainId, GroupId, NodeId, ProcessRole, ServiceState, StorageClass,
-};
-use eggs_registry_state::{ClassTotals, ClusterView, FillLevel, GroupCondition, ServiceCondition};
+use eggs_admin::disks::DiskReport;
+use eggs_proto::registry::Latency;
+use eggs_proto::{BlockServiceInfo, FailureDomainId, GroupId, NodeId, NodeInfo, ProcessRole};
+use eggs_registry_state::{ClusterView, FillLevel, GroupCondition, ServiceCondition};
 use serde::Serialize;
-
-#[derive(Debug, Serialize)]
-pub(crate) struct FindingJson {
-    code: String,
-    severity: &'static str,
-    what: String,
-    affects: String,
-    remedy: String,
-}
-
-impl FindingJson {
-    pub(super) fn new(finding: HealthFinding) -> Self {
-        Self {
-            code: finding.code,
-            severity: severity_name(finding.severity),
-            what: finding.what,
-            affects: finding.affects,
-            remedy: finding.remedy,
-        }
-    }
-}
-
-#[derive(Debug, Serialize)]
-pub(super) struct ClassJson {
-    class: String,
-    services: usize,
-    capacity_bytes: u64,
-    available_bytes: u64,
-    used_bytes: u64,
-    blocks: u64,
-    /// Failure domains with a disk that takes writes.
-    domains_writable: usize,
-}
-
-impl ClassJson {
-    pub(super) fn new((class, totals): (&StorageClass, &ClassTotals)) -> Self {
-        Self {
-            class: class.to_string(),
-            services: totals.services,
-            capacity_bytes: totals.capacity_bytes,
-            available_bytes: totals.available_bytes,
-            used_bytes: totals.used_bytes,
-            blocks: totals.blocks,
-            domains_writable: totals.domains_writable,
-        }
-    }
-}
 
 #[derive(Debug, Serialize)]
 pub(super) struct ReplicaJson {
@@ -98,71 +50,35 @@ pub(super) struct DomainJson {
 impl DomainJson {
     pub(super) fn all(view: &ClusterView, age_ms: u64) -> Vec<Self> {
         let mut domains: BTreeMap<FailureDomainId, Vec<ServiceJson>> = BTreeMap::new();
-        for (info, condition) in view.map.services.iter().zip(&view.services) {
-            let seen_ago_ms = view
-                .map
-                .time
-                .ms_since(info.last_seen)
-                .saturating_add(age_ms);
-            let service = ServiceJson::new(info, condition, seen_ago_ms);
+        let mut disks = Vec::from_iter(view.map.services.iter().zip(&view.services));
+        disks.sort_by_key(|(info, _)| info.class);
+        for (info, condition) in disks {
+            let silent_ms = view.map.time.ms_since(info.last_seen);
+            let service = ServiceJson::new(info, condition, silent_ms.saturating_add(age_ms));
             domains.entry(info.domain).or_default().push(service);
         }
-        let domain = |(domain, mut services): (FailureDomainId, Vec<ServiceJson>)| {
-            services.sort_by_key(|service| service.is_flash);
-            Self {
-                domain: domain.to_string(),
-                services,
-            }
+        let domain = |(domain, services): (FailureDomainId, _)| Self {
+            domain: domain.to_string(),
+            services,
         };
         domains.into_iter().map(domain).collect()
     }
 }
 
-/// Latencies of the last minute in which the disk reported.
-#[derive(Debug, Serialize)]
-struct LatencyJson {
-    count: u32,
-    p50_us: u32,
-    p95_us: u32,
-    p99_us: u32,
-}
-
-impl LatencyJson {
-    const fn new(latency: Latency) -> Self {
-        Self {
-            count: latency.count,
-            p50_us: latency.p50_us,
-            p95_us: latency.p95_us,
-            p99_us: latency.p99_us,
-        }
-    }
-}
-
 #[derive(Debug, Serialize)]
 pub(super) struct ServiceJson {
-    /// Sorts the disks within a domain.
-    #[serde(skip)]
-    is_flash: bool,
-    service: String,
-    class: String,
-    /// See `state_name`.
-    state: &'static str,
+    #[serde(flatten)]
+    disk: DiskReport,
     set_by_hand: bool,
     /// Takes no writes because of I/O errors.
     fenced: bool,
     /// Takes no writes because it is many times slower than its peers.
     slow: bool,
-    reads: LatencyJson,
-    writes: LatencyJson,
+    /// Latencies of the last minute in which the disk reported.
+    reads: Latency,
+    writes: Latency,
     io_errors: u64,
-    node: String,
-    capacity_bytes: u64,
-    available_bytes: u64,
-    used_bytes: u64,
-    blocks: u64,
-    /// `roomy`, `nearly_full` or `full`
-    fill: &'static str,
-    last_seen_ms: u64,
+    fill: FillLevel,
     seen_ago_ms: u64,
 }
 
@@ -173,27 +89,14 @@ impl ServiceJson {
         seen_ago_ms: u64,
     ) -> Self {
         Self {
-            is_flash: info.class == StorageClass::Flash,
-            service: info.service.to_string(),
-            class: info.class.to_string(),
-            state: state_name(info.state),
+            disk: DiskReport::new(info),
             set_by_hand: condition.manual.is_some(),
             fenced: condition.fenced,
             slow: condition.latency.set_aside,
-            reads: LatencyJson::new(condition.latency.reads),
-            writes: LatencyJson::new(condition.latency.writes),
+            reads: condition.latency.reads,
+            writes: condition.latency.writes,
             io_errors: condition.io_errors,
-            node: info.node.to_string(),
-            capacity_bytes: info.capacity_bytes,
-            available_bytes: info.available_bytes,
-            used_bytes: info.used_bytes,
-            blocks: info.blocks,
-            fill: match FillLevel::of(info.capacity_bytes, info.available_bytes) {
-                FillLevel::Roomy => "roomy",
-                FillLevel::NearlyFull => "nearly_full",
-                FillLevel::Full => "full",
-            },
-            last_seen_ms: info.last_seen.0,
+            fill: FillLevel::of(info.capacity_bytes, info.available_bytes),
             seen_ago_ms,
         }
     }
@@ -205,31 +108,27 @@ pub(super) struct NodeJson {
     program: &'static str,
     address: String,
     up: bool,
-    started_ms: u64,
+    pub(super) started_ms: u64,
     last_seen_ms: u64,
     seen_ago_ms: u64,
 }
 
 impl NodeJson {
-    pub(super) fn all(view: &ClusterView, age_ms: u64) -> Vec<Self> {
-        let nodes = view.map.nodes.iter().map(|info| Self {
+    pub(super) fn new(view: &ClusterView, info: &NodeInfo, age_ms: u64) -> Self {
+        let silent_ms = view.map.time.ms_since(info.last_seen);
+        Self {
             node: info.node.to_string(),
             program: program_name(info.node.role()),
             address: info.address.clone(),
             up: view.is_up(info.node),
             started_ms: info.started.0,
             last_seen_ms: info.last_seen.0,
-            seen_ago_ms: view
-                .map
-                .time
-                .ms_since(info.last_seen)
-                .saturating_add(age_ms),
-        });
-        nodes.collect()
+            seen_ago_ms: silent_ms.saturating_add(age_ms),
+        }
     }
 }
 
-pub(super) const fn program_name(role: ProcessRole) -> &'static str {
+const fn program_name(role: ProcessRole) -> &'static str {
     match role {
         ProcessRole::Registry => "eggsshuckle",
         ProcessRole::Shard => "eggsshard",
@@ -237,26 +136,6 @@ pub(super) const fn program_name(role: ProcessRole) -> &'static str {
         ProcessRole::Blocks => "eggsblocks",
         ProcessRole::Gc => "eggsgc",
         ProcessRole::Client => "client",
-    }
-}
-
-/// The stable name of a severity.
-pub(crate) const fn severity_name(severity: Severity) -> &'static str {
-    match severity {
-        Severity::Ok => "ok",
-        Severity::Degraded => "degraded",
-        Severity::Down => "down",
-    }
-}
-
-/// The stable name of a disk's state.
-pub(crate) const fn state_name(state: ServiceState) -> &'static str {
-    match state {
-        ServiceState::Active => "active",
-        ServiceState::NoRead => "no_read",
-        ServiceState::NoWrite => "no_write",
-        ServiceState::Stale => "stale",
-        ServiceState::Decommissioned => "decommissioned",
     }
 }
 
