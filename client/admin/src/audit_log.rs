@@ -12,18 +12,17 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::{AdminError, AdminResult, ErrorContext as _, reject};
-use crate::format::show_optional;
+use crate::format::table::TextTable;
+use crate::format::{show_optional, show_printable};
+use crate::reports::rows::{ReportRow, TableReport};
 use crate::requests::{fetch_settings, find_directory_paths, resolve_directory};
 
 /// The most log records that are sorted in memory.
 const CHANGES_MAX: usize = 2_000_000;
 
-/// The directories whose use is logged, sorted by path.
-#[derive(Debug, Serialize)]
-pub struct WatchList(Vec<WatchedDirectory>);
-
+/// A directory whose use is logged.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-struct WatchedDirectory {
+pub struct WatchedDirectory {
     path: String,
     reads: bool,
     #[serde(skip)]
@@ -45,7 +44,7 @@ pub async fn watch_directory(client: &Client, path: &Path, scope: AuditScope) ->
 /// # Errors
 /// `Rejected` if the directory is not watched.
 pub async fn unwatch_directory(client: &Client, path: &Path) -> AdminResult<()> {
-    let (WatchList(all), shown) = (list_watched(client).await?, path.to_string_lossy());
+    let (TableReport(all), shown) = (list_watched(client).await?, path.to_string_lossy());
     let dir = match all.iter().find(|watched| watched.path == shown) {
         Some(watched) => watched.dir,
         None => resolve_directory(client, path, "unwatch").await?,
@@ -61,7 +60,7 @@ pub async fn unwatch_directory(client: &Client, path: &Path) -> AdminResult<()> 
 ///
 /// # Errors
 /// Fails if the cluster is unreachable, or the client lacks the cluster secret.
-pub async fn list_watched(client: &Client) -> AdminResult<WatchList> {
+pub async fn list_watched(client: &Client) -> AdminResult<TableReport<WatchedDirectory>> {
     let audited = fetch_settings(client).await?.audited;
     let paths = find_directory_paths(client, audited.keys().copied()).await?;
     let mut all = Vec::from_iter(audited.into_iter().map(|(dir, scope)| WatchedDirectory {
@@ -70,7 +69,7 @@ pub async fn list_watched(client: &Client) -> AdminResult<WatchList> {
         dir,
     }));
     all.sort();
-    Ok(WatchList(all))
+    Ok(TableReport(all))
 }
 
 /// Returns the current path, or `inode:NUMBER` for a removed directory.
@@ -79,15 +78,13 @@ fn show_directory(dir: InodeId, paths: &BTreeMap<InodeId, PathBuf>) -> String {
     path.unwrap_or_else(|| format!("inode:{}", dir.get()))
 }
 
-impl Display for WatchList {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0.is_empty() {
-            writeln!(f, "no directory is watched")?;
-        }
-        self.0.iter().try_for_each(|watched| {
-            let scope = if watched.reads { "  (with reads)" } else { "" };
-            writeln!(f, "{}{scope}", watched.path)
-        })
+impl ReportRow for WatchedDirectory {
+    const TITLES: &str = "";
+    const IF_EMPTY: &str = "no directory is watched";
+
+    fn add_to(&self, table: &mut TextTable) {
+        let scope = if self.reads { "  (with reads)" } else { "" };
+        table.add_row(&[&format!("{}{scope}", self.path)]);
     }
 }
 
@@ -158,7 +155,7 @@ impl Display for LoggedChange {
         );
         line.extend(self.refusal.iter().map(|why| format!("  (refused: {why})")));
         // Clients choose names, and must not forge lines with them.
-        f.write_str(&line.replace(char::is_control, "?"))
+        f.write_str(&show_printable(line))
     }
 }
 

@@ -4,13 +4,13 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
-use eggs_client::{Client, ClientError, Intent};
+use eggs_client::{Client, ClientError, Intent, OptionalResult as _};
 use eggs_cluster::agreed_date;
 use eggs_proto::audit::ShardRepair;
 use eggs_proto::clock::{ClockSkew, FutureDates};
 use eggs_proto::damage::DataNews;
 use eggs_proto::shard::{JobProgress, ShardQuery, ShardReply, Usage};
-use eggs_proto::{InodeId, LIST_ENTRIES_MAX, Name, Refusal, ShardId, Time};
+use eggs_proto::{InodeId, Name, ShardId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 
@@ -173,7 +173,7 @@ impl DateRepair<'_> {
 
     /// Repairs an inode and, if it is a directory, its names. Users may remove it meanwhile.
     async fn repair_inode(self, inode: InodeId) -> Result<(), ClientError> {
-        if let Some(all) = unless_gone(self.client.stat(inode).await)? {
+        if let Some(all) = self.client.stat(inode).await.if_found()? {
             let times = [all.mtime, all.ctime, all.atime, all.created];
             if times.into_iter().any(|time| self.future.contains(time)) {
                 self.found.inodes.update(|count| count + 1);
@@ -181,11 +181,11 @@ impl DateRepair<'_> {
             }
         }
         if inode.is_directory() {
-            let names = unless_gone(self.future_names(inode).await)?;
+            let names = self.future_names(inode).await.if_found()?;
             for name in names.unwrap_or_default() {
                 self.found.names.update(|count| count + 1);
-                let dir = inode;
-                unless_gone(self.apply(ShardRepair::NameDates { dir, name }).await)?;
+                let reset = ShardRepair::NameDates { dir: inode, name };
+                self.apply(reset).await.if_found()?;
             }
         }
         Ok(())
@@ -194,27 +194,15 @@ impl DateRepair<'_> {
     /// The current and old names in a directory that have a future date.
     async fn future_names(self, dir: InodeId) -> Result<BTreeSet<Name>, ClientError> {
         let mut names = BTreeSet::new();
-        let mut after = None;
-        loop {
-            let page = self.client.snapshots(dir, after, LIST_ENTRIES_MAX).await?;
-            let last = page.snapshots.last().filter(|_| page.more);
-            after = last.map(|old| old.key.clone());
-            let versions = page.snapshots.into_iter();
-            let future = versions.filter(|old| self.future.contains(old.removed));
-            names.extend(future.map(|old| old.key.name));
-            if after.is_none() {
-                break;
-            }
+        let mut versions = self.client.stream_old_versions(dir);
+        while let Some(old) = versions.try_next().await? {
+            names.extend(self.future.contains(old.removed).then_some(old.key.name));
         }
-        let mut after = None;
+        let mut entries = self.client.stream_entries(dir);
         // A removed directory has old versions only.
-        while let Some(page) = unless_gone(self.client.list(dir, after, LIST_ENTRIES_MAX).await)? {
-            after = page.cursor().filter(|_| page.more);
-            let entries = page.entries.into_iter();
-            let future = entries.filter(|entry| self.future.contains(entry.dentry.created));
-            names.extend(future.map(|entry| entry.name));
-            if after.is_none() {
-                break;
+        while let Some(entry) = entries.try_next().await.if_found()?.flatten() {
+            if self.future.contains(entry.dentry.created) {
+                names.insert(entry.name);
             }
         }
         Ok(names)
@@ -227,12 +215,5 @@ impl DateRepair<'_> {
             while self.client.shard_change(shard, repair.clone()).await? == UNFINISHED {}
         }
         Ok(())
-    }
-}
-
-fn unless_gone<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
-    match result {
-        Err(ClientError::Refused(Refusal::NotFound)) => Ok(None),
-        result => result.map(Some),
     }
 }

@@ -27,6 +27,9 @@ pub(crate) async fn fetch_map(client: &Client) -> AdminResult<Arc<ClusterMap>> {
 }
 
 /// Fetches the settings of the cluster.
+///
+/// # Errors
+/// Fails if the registry is unreachable.
 pub async fn fetch_settings(client: &Client) -> AdminResult<ClusterSettings> {
     let settings = client.registry(GetSettings).await;
     settings.context("read the settings")
@@ -54,6 +57,9 @@ pub(crate) async fn resolve_directory(
 }
 
 /// Finds the current paths of directories. A removed directory has no entry.
+///
+/// # Errors
+/// Fails if a shard on the way to the root is unreachable.
 pub async fn find_directory_paths(
     client: &Client,
     dirs: impl Iterator<Item = InodeId>,

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use eggs_admin::reports::rows::show_printable;
+use eggs_admin::format::show_printable;
 use eggs_admin::{AdminError, ReportVerdict};
 use eggs_client::{ClientError, PathCause, PathError};
 use eggs_proto::Refusal;

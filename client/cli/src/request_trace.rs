@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use eggs_admin::format::table::{ColumnAlign, lines};
+use eggs_admin::format::table::TextTable;
 use eggs_proto::{ClusterMap, NodeInfo, TraceId, TraceStep};
 use eggs_trace::{StepRecorder, TraceContext};
 use serde_json::{Value, json};
@@ -97,17 +97,14 @@ fn document(steps: &[TraceStep]) -> Value {
 }
 
 fn text(steps: &[TraceStep], total_us: u32) -> Vec<String> {
-    let mut rows = Vec::new();
+    let mut rows = TextTable::new(">|>|");
     add_rows(&mut rows, steps, total_us);
     let own = total_us.saturating_sub(covered_us(steps));
-    rows.push(row(own, total_us, "eggscli itself".to_owned()));
-    lines(
-        &[ColumnAlign::Right, ColumnAlign::Right, ColumnAlign::Left],
-        &rows,
-    )
+    add_row(&mut rows, own, total_us, "eggscli itself");
+    rows.to_string().lines().map(String::from).collect()
 }
 
-fn add_rows(rows: &mut Vec<Vec<String>>, steps: &[TraceStep], total_us: u32) {
+fn add_rows(rows: &mut TextTable, steps: &[TraceStep], total_us: u32) {
     let trees = trees(steps);
     let mut kinds: BTreeMap<&str, Vec<&TraceStep>> = BTreeMap::new();
     for tree in &trees {
@@ -129,12 +126,12 @@ fn add_rows(rows: &mut Vec<Vec<String>>, steps: &[TraceStep], total_us: u32) {
         if rank == Some(ALIKE_MAX) {
             let more = alike.len() - ALIKE_MAX;
             let name = format!("{indent}the longest of {more} more {}", kind(step));
-            rows.push(row(step.took_us, total_us, name));
+            add_row(rows, step.took_us, total_us, &name);
             continue;
         }
         let failure = step.failure.as_ref().map(|why| format!(": {why}"));
         let name = format!("{indent}{}{}", step.name, failure.unwrap_or_default());
-        rows.push(row(step.took_us, total_us, name));
+        add_row(rows, step.took_us, total_us, &name);
         add_rows(rows, &tree[1..], total_us);
     }
 }
@@ -144,9 +141,9 @@ fn kind(step: &TraceStep) -> &str {
     step.name.rsplit(' ').next().unwrap_or_default()
 }
 
-fn row(took_us: u32, total_us: u32, name: String) -> Vec<String> {
+fn add_row(rows: &mut TextTable, took_us: u32, total_us: u32, name: &str) {
     let percent = f64::from(took_us) * 100.0 / f64::from(total_us.max(1));
-    vec![milliseconds(took_us), format!("{percent:.0}%"), name]
+    rows.add_row(&[&milliseconds(took_us), &format!("{percent:.0}%"), &name]);
 }
 
 fn milliseconds(us: u32) -> String {

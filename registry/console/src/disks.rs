@@ -1,10 +1,9 @@
 //! Disks: what emptying one would mean, and changes of their states.
 
 use std::fmt::Display;
-use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use axum::http::StatusCode;
 use eggs_admin::disks::set_disk_state;
 use eggs_admin::drain::{DrainPreview, preview_drain};
@@ -13,7 +12,6 @@ use eggs_client::Client;
 use eggs_proto::{BlockServiceId, ServiceState};
 use serde::Deserialize;
 
-use crate::Console;
 use crate::answer::ApiError;
 use crate::session::DashboardSession;
 
@@ -34,25 +32,23 @@ async fn describe_disk(client: &Client, service: BlockServiceId) -> Result<Drain
 /// `GET disks/ID`: whether the disk can be emptied.
 pub(crate) async fn preview(
     session: DashboardSession,
-    State(console): State<Arc<Console>>,
     Path(service): Path<String>,
 ) -> Result<Json<DrainPreview>, ApiError> {
     session.operators_only()?;
     let service = parse_service(&service).map_err(|_| unknown_disk(&service))?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     Ok(Json(describe_disk(client, service).await?))
 }
 
 /// `POST disks/ID`: sets the state of a disk. `decommissioned` empties it for good.
 pub(crate) async fn change(
     session: DashboardSession,
-    State(console): State<Arc<Console>>,
     Path(service): Path<String>,
     Json(StateRequest { state }): Json<StateRequest>,
 ) -> Result<Json<DrainPreview>, ApiError> {
     session.operators_only()?;
     let service = parse_service(&service).map_err(|_| unknown_disk(&service))?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     if state == ServiceState::Stale {
         return Err(ApiError::bad_request("only the registry marks disks stale"));
     }

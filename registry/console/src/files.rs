@@ -1,9 +1,7 @@
 //! Listings of a directory: its current entries, and deleted ones that can be restored.
 
-use std::sync::Arc;
-
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::Query;
 use eggs_admin::reports::listing::{EntryReport, InodeReport};
 use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _, push_if_newest};
 use eggs_proto::shard::{DirectoryCursor, ListEntry, Snapshot};
@@ -11,7 +9,6 @@ use eggs_proto::{Attributes, InodeId, Name, NameHash, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::{Deserialize, Serialize};
 
-use crate::Console;
 use crate::answer::ApiError;
 use crate::paths;
 use crate::session::DashboardSession;
@@ -63,12 +60,11 @@ impl ListedEntry {
 
 /// `GET files`: entries of a directory.
 pub(crate) async fn list(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
+    session: DashboardSession,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<DirectoryListing>, ApiError> {
     let after = query.after.as_deref().map(parse_cursor).transpose()?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let dir = paths::resolve_directory(client, &query.path).await?;
     let page = client.list_with_attributes(dir, after, ENTRIES_MAX).await?;
     let next = page.cursor().filter(|_| page.more).map(show_cursor);
@@ -79,12 +75,11 @@ pub(crate) async fn list(
 
 /// `GET deleted`: deleted entries that can be restored.
 pub(crate) async fn list_deleted(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
+    session: DashboardSession,
     Query(query): Query<ListQuery>,
 ) -> Result<Json<DirectoryListing>, ApiError> {
     let path = paths::decode(&query.path)?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let dir = match client.resolve(&path, FollowLast::Yes).await {
         // The directory itself may be deleted.
         Err(error) if error.is_not_found() => {

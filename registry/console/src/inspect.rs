@@ -2,10 +2,9 @@
 //! survives.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::Query;
 use eggs_admin::reports::file::DiskLocation;
 use eggs_admin::reports::history::{HistoryReport, fetch_history};
 use eggs_admin::reports::listing::InodeReport;
@@ -16,7 +15,6 @@ use eggs_proto::{
 };
 use serde::Serialize;
 
-use crate::Console;
 use crate::answer::ApiError;
 use crate::paths::{self, PathQuery};
 use crate::session::DashboardSession;
@@ -67,12 +65,11 @@ struct HoldingDisk {
 
 /// `GET file`: everything about a path.
 pub(crate) async fn inspect(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
+    session: DashboardSession,
     Query(query): Query<PathQuery>,
 ) -> Result<Json<InspectedPath>, ApiError> {
     let path = paths::decode(&query.path)?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let current = match client.resolve(&path, FollowLast::No).await.if_found()? {
         Some(found) => Some(describe_inode(client, found.inode).await?),
         None => None,

@@ -5,13 +5,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use axum::Json;
-use axum::extract::State;
 use parking_lot::Mutex;
 use serde::Serialize;
 
 use crate::answer::ApiError;
+use crate::now;
 use crate::session::DashboardSession;
-use crate::{Console, now};
 
 /// Most jobs that run at the same time.
 const RUNNING_MAX: usize = 4;
@@ -84,11 +83,8 @@ impl BackgroundJob {
 }
 
 /// `GET jobs`: running and recent jobs, the newest first.
-pub(crate) async fn list(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
-) -> Json<Vec<JobJson>> {
-    let jobs = console.jobs.0.lock();
+pub(crate) async fn list(session: DashboardSession) -> Json<Vec<JobJson>> {
+    let jobs = session.console.jobs.0.lock();
     Json(jobs.iter().rev().map(|job| job.describe()).collect())
 }
 

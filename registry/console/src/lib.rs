@@ -114,7 +114,11 @@ impl Console {
 
     /// Answers with `read` if the request has the session of an operator, and refuses it if not.
     /// It does not check the origin, so `read` must not change state.
-    pub fn for_operators(&self, headers: &HeaderMap, read: impl FnOnce() -> Response) -> Response {
+    pub fn for_operators(
+        self: &Arc<Self>,
+        headers: &HeaderMap,
+        read: impl FnOnce() -> Response,
+    ) -> Response {
         let session = DashboardSession::find(headers, self);
         match session.and_then(|session| session.operators_only()) {
             Ok(()) => read(),
@@ -122,11 +126,7 @@ impl Console {
         }
     }
 
-    /// Returns a client of the cluster, and a share of the request limit.
-    async fn client(&self) -> Result<(&Client, SemaphorePermit<'_>), ApiError> {
-        self.client_within(&self.requests).await
-    }
-
+    /// Returns a client of the cluster, and a permit of `limit`.
     async fn client_within<'a>(
         &self,
         limit: &'a Semaphore,

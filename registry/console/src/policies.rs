@@ -1,14 +1,11 @@
 //! Policies of a directory.
 
-use std::sync::Arc;
-
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::Query;
 use eggs_admin::reports::policy::PolicyReport;
 use eggs_proto::{Policy, PolicyKind};
 use serde::Deserialize;
 
-use crate::Console;
 use crate::answer::ApiError;
 use crate::paths::{PathQuery, resolve_directory};
 use crate::session::DashboardSession;
@@ -28,11 +25,10 @@ pub(crate) struct PolicyRequest {
 
 /// `GET policies`: the effective policies of a directory.
 pub(crate) async fn show(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
+    session: DashboardSession,
     Query(query): Query<PathQuery>,
 ) -> Result<Json<PolicyReport>, ApiError> {
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let dir = resolve_directory(client, &query.path).await?;
     Ok(Json(PolicyReport::fetch(client, dir).await?))
 }
@@ -40,7 +36,6 @@ pub(crate) async fn show(
 /// `POST policies`: sets or clears one policy. Returns the effective ones.
 pub(crate) async fn change(
     session: DashboardSession,
-    State(console): State<Arc<Console>>,
     Json(request): Json<PolicyRequest>,
 ) -> Result<Json<PolicyReport>, ApiError> {
     let kind = match &request.change {
@@ -51,7 +46,7 @@ pub(crate) async fn change(
     if kind == PolicyKind::Snapshot {
         session.operators_only()?;
     }
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let dir = resolve_directory(client, &request.path).await?;
     match request.change {
         PolicyChange::Set(policy) => {

@@ -1,23 +1,19 @@
 //! The quota of a directory.
 
-use std::sync::Arc;
-
 use axum::Json;
-use axum::extract::{Query, State};
+use axum::extract::Query;
 use eggs_proto::QuotaLimits;
 
-use crate::Console;
 use crate::answer::ApiError;
 use crate::paths::{PathQuery, resolve_directory};
 use crate::session::DashboardSession;
 
 /// `GET quota`: the limits of the directory itself; `null` if it has none.
 pub(crate) async fn show(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
+    session: DashboardSession,
     Query(query): Query<PathQuery>,
 ) -> Result<Json<Option<QuotaLimits>>, ApiError> {
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let dir = resolve_directory(client, &query.path).await?;
     let map = client.refresh_map().await?;
     let quota = map.quotas.iter().find(|quota| quota.dir == dir);
@@ -27,12 +23,11 @@ pub(crate) async fn show(
 /// `POST quota`: replaces the limits. Without any, it removes the quota.
 pub(crate) async fn change(
     session: DashboardSession,
-    State(console): State<Arc<Console>>,
     Query(query): Query<PathQuery>,
     Json(limits): Json<QuotaLimits>,
 ) -> Result<Json<Option<QuotaLimits>>, ApiError> {
     session.operators_only()?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let dir = resolve_directory(client, &query.path).await?;
     let limits = limits.bytes_max.or(limits.files_max).map(|_| limits);
     client.set_quota(dir, limits).await?;

@@ -4,13 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
 use eggs_client::{Client, ClientError, Intent, TreeOptions, Versions};
 use eggs_proto::shard::{Replace, Snapshot};
 use eggs_proto::{InodeId, Refusal};
 use serde::Deserialize;
 
-use crate::Console;
 use crate::answer::ApiError;
 use crate::jobs::{BackgroundJob, JobJson};
 use crate::paths;
@@ -31,18 +29,18 @@ pub(crate) struct RestoreRequest {
 /// It replaces a file that has the name now, which becomes an old version. Large trees continue in
 /// the background; see [`crate::jobs`].
 pub(crate) async fn restore(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
+    session: DashboardSession,
     Json(request): Json<RestoreRequest>,
 ) -> Result<Json<JobJson>, ApiError> {
     let path = paths::decode(&request.path)?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     let versions = client.versions(&path).await?;
     let version = choose_version(&versions, request.inode.as_deref())
         .ok_or(ClientError::Refused(Refusal::NoSnapshot))?
         .clone();
     let entry = versions.entry;
-    let job = console
+    let job = session
+        .console
         .jobs
         .start(format!("Restore {}", paths::show(&path)))?;
     let restored = client.undelete(entry.dir, &version, &entry.name, Replace::Files);

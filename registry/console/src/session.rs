@@ -15,13 +15,15 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use eggs_client::Client;
-use eggs_proto::registry::{SignOut, TypedRequest, VerifyToken};
+use eggs_admin::access::token::new_token;
+use eggs_client::{Client, OptionalResult as _};
+use eggs_proto::registry::{SignOut, VerifyToken};
 use eggs_proto::sign_in::{
-    CodeExchange, DashboardGrant, DashboardRole, SESSION_MS, TokenHash, TokenKind, token_text,
+    CodeExchange, DashboardGrant, DashboardRole, SESSION_MS, TokenHash, TokenKind,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::sync::SemaphorePermit;
 
 use crate::answer::ApiError;
 use crate::{Console, TIMEOUT};
@@ -32,6 +34,7 @@ const APPLY_PAUSE: Duration = Duration::from_millis(20);
 
 /// A request with a valid session.
 pub(crate) struct DashboardSession {
+    pub(crate) console: Arc<Console>,
     token: TokenHash,
     role: DashboardRole,
     grant: DashboardGrant,
@@ -39,18 +42,28 @@ pub(crate) struct DashboardSession {
 
 impl DashboardSession {
     /// Finds the session of a request in the local replica.
-    pub(crate) fn find(headers: &HeaderMap, console: &Console) -> Result<Self, ApiError> {
+    pub(crate) fn find(headers: &HeaderMap, console: &Arc<Console>) -> Result<Self, ApiError> {
         let token = cookie(headers).map(TokenHash::of);
         let found = token.and_then(|token| Self::applied(token, console));
         found.ok_or_else(not_signed_in)
     }
 
-    fn applied(token: TokenHash, console: &Console) -> Option<Self> {
+    fn applied(token: TokenHash, console: &Arc<Console>) -> Option<Self> {
         let grant = (console.applied_grant)(token)?;
         match grant.kind {
-            TokenKind::Session(role) => Some(Self { token, role, grant }),
+            TokenKind::Session(role) => Some(Self {
+                console: console.clone(),
+                token,
+                role,
+                grant,
+            }),
             TokenKind::Code(_) | TokenKind::Metrics { .. } => None,
         }
+    }
+
+    /// Returns a client of the cluster, once the limit on concurrent requests permits it.
+    pub(crate) async fn client(&self) -> Result<(&Client, SemaphorePermit<'_>), ApiError> {
+        self.console.client_within(&self.console.requests).await
     }
 
     fn describe(&self) -> Json<Value> {
@@ -82,7 +95,7 @@ impl FromRequestParts<Arc<Console>> for DashboardSession {
             check_origin(&parts.headers)?;
         }
         let session = Self::find(&parts.headers, console)?;
-        let (client, _permit) = console.client().await?;
+        let (client, _permit) = console.client_within(&console.requests).await?;
         verify_token(client, session.token)
             .await?
             .ok_or_else(not_signed_in)?;
@@ -94,21 +107,9 @@ fn not_signed_in() -> ApiError {
     ApiError::new(StatusCode::UNAUTHORIZED, "sign in first")
 }
 
-/// Returns `None` if the leader does not know the token.
-async fn ask_leader<R: TypedRequest>(
-    client: &Client,
-    request: R,
-) -> Result<Option<R::Reply>, ApiError> {
-    match client.registry(request).await {
-        Ok(reply) => Ok(Some(reply)),
-        Err(error) if error.is_not_found() => Ok(None),
-        Err(error) => Err(error.into()),
-    }
-}
-
 /// Asks the leader what a token is. It precedes each change, so a visitor cannot fill the Raft log.
 async fn verify_token(client: &Client, token: TokenHash) -> Result<Option<TokenKind>, ApiError> {
-    let grant = ask_leader(client, VerifyToken(token)).await?;
+    let grant = client.registry(VerifyToken(token)).await.if_found()?;
     Ok(grant.map(|grant| grant.kind))
 }
 
@@ -181,10 +182,7 @@ pub(crate) async fn sign_in(
     Json(body): Json<SignIn>,
 ) -> Result<Response, ApiError> {
     check_origin(&headers)?;
-    let mut random = [0; 16];
-    getrandom::fill(&mut random)
-        .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    let token = token_text(random);
+    let token = new_token();
     let exchange = CodeExchange {
         code: TokenHash::of(&body.code),
         session: TokenHash::of(&token),
@@ -203,19 +201,19 @@ pub(crate) async fn sign_in(
 }
 
 async fn exchange_code(
-    console: &Console,
+    console: &Arc<Console>,
     exchange: CodeExchange,
 ) -> Result<Option<DashboardGrant>, ApiError> {
     let (client, _permit) = console.client_within(&console.sign_ins).await?;
     let Some(TokenKind::Code(_)) = verify_token(client, exchange.code).await? else {
         return Ok(None);
     };
-    ask_leader(client, exchange).await
+    Ok(client.registry(exchange).await.if_found()?)
 }
 
 /// Waits until the local replica has a new session, because the browser uses it at once.
 async fn wait_until_applied(
-    console: &Console,
+    console: &Arc<Console>,
     token: TokenHash,
 ) -> Result<DashboardSession, ApiError> {
     let applied = async {
@@ -232,13 +230,13 @@ async fn wait_until_applied(
 }
 
 /// Ends the session of a request, if it has one.
-async fn end_session(console: &Console, headers: &HeaderMap) -> Result<(), ApiError> {
+async fn end_session(console: &Arc<Console>, headers: &HeaderMap) -> Result<(), ApiError> {
     let Some(token) = cookie(headers).map(TokenHash::of) else {
         return Ok(());
     };
     let (client, _permit) = console.client_within(&console.sign_ins).await?;
     if let Some(TokenKind::Session(_)) = verify_token(client, token).await? {
-        ask_leader(client, SignOut(token)).await?;
+        client.registry(SignOut(token)).await.if_found()?;
     }
     Ok(())
 }

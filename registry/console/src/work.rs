@@ -1,34 +1,27 @@
 //! The background work of the collectors: its progress, pauses and limits.
 
-use std::sync::Arc;
-
 use axum::Json;
-use axum::extract::{Path, State};
+use axum::extract::Path;
 use eggs_admin::ChangeReceipt;
 use eggs_admin::work::{WorkControl, control_work, list_work};
 use eggs_proto::work::{WorkKind, WorkStatus};
 
-use crate::Console;
 use crate::answer::ApiError;
 use crate::session::DashboardSession;
 
 /// `GET work`: all kinds of work.
-pub(crate) async fn list(
-    _session: DashboardSession,
-    State(console): State<Arc<Console>>,
-) -> Result<Json<Vec<WorkStatus>>, ApiError> {
-    let (client, _permit) = console.client().await?;
+pub(crate) async fn list(session: DashboardSession) -> Result<Json<Vec<WorkStatus>>, ApiError> {
+    let (client, _permit) = session.client().await?;
     Ok(Json(list_work(client).await?))
 }
 
 /// `POST work/KIND`: pauses, resumes or throttles one.
 pub(crate) async fn change(
     session: DashboardSession,
-    State(console): State<Arc<Console>>,
     Path(kind): Path<WorkKind>,
     Json(request): Json<WorkControl>,
 ) -> Result<Json<ChangeReceipt>, ApiError> {
     session.operators_only()?;
-    let (client, _permit) = console.client().await?;
+    let (client, _permit) = session.client().await?;
     Ok(Json(control_work(client, kind, request).await?))
 }

@@ -1,7 +1,6 @@
 //! Identities: clients that are restricted to some directories. All calls need the cluster secret.
 
 use std::ffi::{OsStr, OsString};
-use std::fmt::{self, Display};
 use std::io::ErrorKind;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
@@ -22,14 +21,12 @@ use crate::format::table::TextTable;
 use crate::format::time::show_log;
 use crate::format::{show_optional, to_strings};
 use crate::outcome::ChangeReceipt;
+use crate::reports::rows::{ReportRow, TableReport};
 use crate::requests::{fetch_settings, find_directory_paths, resolve_directory};
 
-/// Identities, sorted by name.
+/// The rights, limits and state of an identity.
 #[derive(Debug, Serialize)]
-pub struct IdentityList(Vec<IdentityReport>);
-
-#[derive(Debug, Serialize)]
-struct IdentityReport {
+pub struct IdentityReport {
     name: String,
     roots: Vec<String>,
     uids: Vec<u32>,
@@ -115,7 +112,7 @@ pub async fn limit_identity(
     client: &Client,
     name: &str,
     update: impl FnOnce(RateLimits) -> RateLimits,
-) -> AdminResult<IdentityList> {
+) -> AdminResult<TableReport<IdentityReport>> {
     let known = find_identity(client, name).await?;
     let known = known.ok_or_else(|| unknown_identity(name))?;
     let changed = client.change_setting(SettingChange::Limit {
@@ -126,11 +123,11 @@ pub async fn limit_identity(
     describe_identities(client, &[known]).await
 }
 
-/// Lists all identities, including revoked ones.
+/// Lists all identities by name, including revoked ones.
 ///
 /// # Errors
 /// Fails if the registry, or a shard on the path to a root, is unreachable.
-pub async fn list_identities(client: &Client) -> AdminResult<IdentityList> {
+pub async fn list_identities(client: &Client) -> AdminResult<TableReport<IdentityReport>> {
     let mut all = fetch_identities(client).await?;
     all.sort_by(|a, b| a.identity.name.cmp(&b.identity.name));
     describe_identities(client, &all).await
@@ -207,7 +204,10 @@ async fn write_credential(
     Ok(receipt.with("identity", name).with("file", shown))
 }
 
-async fn describe_identities(client: &Client, all: &[IssuedIdentity]) -> AdminResult<IdentityList> {
+async fn describe_identities(
+    client: &Client,
+    all: &[IssuedIdentity],
+) -> AdminResult<TableReport<IdentityReport>> {
     let roots = all.iter().flat_map(|known| &known.identity.roots);
     let paths = find_directory_paths(client, roots.map(|root| root.dir)).await?;
     let settings = fetch_settings(client).await?;
@@ -233,32 +233,30 @@ async fn describe_identities(client: &Client, all: &[IssuedIdentity]) -> AdminRe
         },
         limits_per_second: settings.limits_of(&known.identity.name),
     });
-    Ok(IdentityList(reports.collect()))
+    Ok(TableReport(reports.collect()))
 }
 
-impl Display for IdentityList {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut table = TextTable::new("NAME|STATE|EXPIRES|USERS|REQUESTS|BANDWIDTH|DIRECTORIES");
-        for identity in &self.0 {
-            // `1000,1001:100`, as `chown` writes a user and a group.
-            let users = match [&identity.uids, &identity.gids].map(|ids| to_strings(ids).join(","))
-            {
-                [uids, _] if uids.is_empty() => "all".into(),
-                [uids, gids] if gids.is_empty() => uids,
-                both => both.join(":"),
-            };
-            let limits = identity.limits_per_second;
-            table.add_row(&[
-                &identity.name,
-                &identity.state,
-                &show_log(identity.expires_ms),
-                &users,
-                &show_optional(limits.requests.map(|rate| format!("{rate}/s"))),
-                &show_optional(limits.bytes.map(show_rate)),
-                &identity.roots.join(" "),
-            ]);
-        }
-        table.or_message("no identity").fmt(f)
+impl ReportRow for IdentityReport {
+    const TITLES: &str = "NAME|STATE|EXPIRES|USERS|REQUESTS|BANDWIDTH|DIRECTORIES";
+    const IF_EMPTY: &str = "no identity";
+
+    fn add_to(&self, table: &mut TextTable) {
+        // `1000,1001:100`, as `chown` writes a user and a group.
+        let users = match [&self.uids, &self.gids].map(|ids| to_strings(ids).join(",")) {
+            [uids, _] if uids.is_empty() => "all".into(),
+            [uids, gids] if gids.is_empty() => uids,
+            both => both.join(":"),
+        };
+        let limits = self.limits_per_second;
+        table.add_row(&[
+            &self.name,
+            &self.state,
+            &show_log(self.expires_ms),
+            &users,
+            &show_optional(limits.requests.map(|rate| format!("{rate}/s"))),
+            &show_optional(limits.bytes.map(show_rate)),
+            &self.roots.join(" "),
+        ]);
     }
 }
 

@@ -1,7 +1,5 @@
 //! Tokens for the dashboard and for metrics. The registry receives only the hash of each token.
 
-use std::fmt::{self, Display};
-
 use eggs_client::{Client, ClientError};
 use eggs_proto::registry::{
     IssueMetricsToken, IssueSignInCode, ListMetricsTokens, RevokeMetricsToken,
@@ -14,13 +12,11 @@ use crate::error::{AdminResult, ErrorContext as _, reject};
 use crate::format::table::TextTable;
 use crate::format::time::show_log;
 use crate::outcome::ChangeReceipt;
+use crate::reports::rows::{ReportRow, TableReport};
 
-/// The names of all metrics tokens.
+/// The name and origin of a metrics token.
 #[derive(Debug, Serialize)]
-pub struct TokenList(Vec<IssuedToken>);
-
-#[derive(Debug, Serialize)]
-struct IssuedToken {
+pub struct IssuedToken {
     name: String,
     issued_ms: Time,
     issued_by: String,
@@ -85,7 +81,7 @@ pub async fn revoke_metrics_token(client: &Client, name: &str) -> AdminResult<()
 ///
 /// # Errors
 /// Fails if the registry is unreachable, or the client lacks the cluster secret.
-pub async fn list_metrics_tokens(client: &Client) -> AdminResult<TokenList> {
+pub async fn list_metrics_tokens(client: &Client) -> AdminResult<TableReport<IssuedToken>> {
     let (grants, mut tokens) = (client.registry(ListMetricsTokens).await, Vec::new());
     for grant in grants.context("list the tokens")? {
         if let TokenKind::Metrics { name } = grant.kind {
@@ -96,21 +92,21 @@ pub async fn list_metrics_tokens(client: &Client) -> AdminResult<TokenList> {
             });
         }
     }
-    Ok(TokenList(tokens))
+    Ok(TableReport(tokens))
 }
 
-fn new_token() -> String {
+/// Generates a secret token from 128 random bits.
+pub fn new_token() -> String {
     let mut random = [0; 16];
     getrandom::fill(&mut random).expect("the system has random numbers");
     token_text(random)
 }
 
-impl Display for TokenList {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut table = TextTable::new("NAME|ISSUED|BY");
-        for token in &self.0 {
-            table.add_row(&[&token.name, &show_log(token.issued_ms), &token.issued_by]);
-        }
-        table.or_message("no token").fmt(f)
+impl ReportRow for IssuedToken {
+    const TITLES: &str = "NAME|ISSUED|BY";
+    const IF_EMPTY: &str = "no token";
+
+    fn add_to(&self, table: &mut TextTable) {
+        table.add_row(&[&self.name, &show_log(self.issued_ms), &self.issued_by]);
     }
 }

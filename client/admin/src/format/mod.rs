@@ -27,9 +27,14 @@ pub fn show_optional(value: Option<impl Display>) -> String {
     value.map_or_else(|| "-".into(), |value| value.to_string())
 }
 
-/// Formats a file name. Control characters must not reach the terminal.
+/// Replaces the control characters of a name, which must not reach a terminal.
+pub fn show_printable(name: impl AsRef<[u8]>) -> String {
+    String::from_utf8_lossy(name.as_ref()).replace(char::is_control, "?")
+}
+
+/// Formats a file name with [`show_printable`].
 pub fn show_name(name: &Name) -> String {
-    String::from_utf8_lossy(name.as_bytes()).replace(char::is_control, "?")
+    show_printable(name.as_bytes())
 }
 
 /// Percent-encodes a path or name as in a URL, so that JSON can carry any bytes.

@@ -14,7 +14,7 @@ use serde::Serialize;
 use crate::error::{AdminError, AdminResult, ErrorContext as _};
 use crate::format::table::TextTable;
 use crate::format::time::show_log;
-use crate::format::{as_text, encode_path, show_list, show_optional};
+use crate::format::{as_text, encode_path, show_list, show_optional, show_printable};
 use crate::outcome::ReportVerdict;
 use crate::requests::SHARDS_IN_FLIGHT;
 use crate::session::AdminSession;
@@ -350,7 +350,7 @@ impl NamedFile {
     /// Returns one text for each name, or the inode number if the file has none.
     pub(crate) fn show_names(&self) -> Vec<String> {
         let show_name = |name: &KnownPath| {
-            let path = name.path.replace(char::is_control, "?");
+            let path = show_printable(&name.path);
             match name.removed_ms {
                 Some(removed) => format!("{path} (old version, removed {})", show_log(removed)),
                 None if name.kind == "draft" => format!("{path} (draft)"),

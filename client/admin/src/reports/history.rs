@@ -6,8 +6,9 @@ use eggs_proto::{InodeId, Time};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::Serialize;
 
-use super::rows::{ReportRow, TableReport, show_printable};
+use super::rows::{ReportRow, TableReport};
 use crate::format::mode::show_kind;
+use crate::format::show_printable;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
 use crate::format::time::{show_log, show_log_ms};

@@ -4,8 +4,9 @@ use eggs_client::{Client, ClientError, OptionalResult as _};
 use eggs_proto::{Attributes, InodeKind, MODE_MASK, SpecialKind};
 use serde::Serialize;
 
-use super::rows::{ReportRow, show_printable};
+use super::rows::ReportRow;
 use crate::format::mode::{show_kind, show_mode};
+use crate::format::show_printable;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
 use crate::format::time::{self, show_precise};

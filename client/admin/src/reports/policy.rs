@@ -6,16 +6,18 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 
 use eggs_client::{Client, ClientError, FollowLast, OptionalResult as _};
-use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId, LIST_ENTRIES_MAX, Policy, ShardId};
+use eggs_proto::shard::ShardQuery;
+use eggs_proto::{DurabilityPolicy, EditPolicy, InodeId, Policy, ShardId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, to_value};
 
-use super::rows::{ReportRow, TableReport, show_printable};
+use super::rows::{ReportRow, TableReport};
+use crate::format::show_printable;
 use crate::format::size::show_size;
 use crate::format::table::TextTable;
 use crate::format::time::show_span;
+use crate::requests::list_inodes;
 
 /// Most shards that are scanned concurrently.
 const SHARDS_IN_FLIGHT: usize = 32;
@@ -149,25 +151,15 @@ pub async fn list_policies(
 type OwnPolicies = BTreeMap<InodeId, Vec<Policy>>;
 
 async fn scan_shard(client: &Client, shard: ShardId) -> Result<OwnPolicies, ClientError> {
-    let (mut found, mut after) = (OwnPolicies::new(), None);
-    loop {
-        let limit = LIST_ENTRIES_MAX;
-        let query = ShardQuery::VisitDirectories { after, limit };
-        let ShardReply::Inodes { inodes, more } = client.shard_query(shard, query).await? else {
-            let what = format!("shard {shard}");
-            return Err(ClientError::Protocol { what });
-        };
-        after = inodes.last().copied();
-        for dir in inodes {
-            let info = client.directory(dir).await.if_found()?;
-            if let Some(info) = info.filter(|info| !info.policies.is_empty()) {
-                found.insert(dir, info.policies);
-            }
-        }
-        if !more || after.is_none() {
-            return Ok(found);
+    let query = |after, limit| ShardQuery::VisitDirectories { after, limit };
+    let (mut dirs, mut found) = (list_inodes(client, shard, query), OwnPolicies::new());
+    while let Some(dir) = dirs.try_next().await? {
+        let info = client.directory(dir).await.if_found()?;
+        if let Some(info) = info.filter(|info| !info.policies.is_empty()) {
+            found.insert(dir, info.policies);
         }
     }
+    Ok(found)
 }
 
 /// Name and value of a policy.

@@ -31,8 +31,3 @@ impl<R: ReportRow> Display for TableReport<R> {
         table.fmt(f)
     }
 }
-
-/// Replaces the control characters of a name, which must not reach a terminal.
-pub fn show_printable(name: impl AsRef<[u8]>) -> String {
-    String::from_utf8_lossy(name.as_ref()).replace(char::is_control, "?")
-}

@@ -183,11 +183,14 @@ fn check_width(client: &Client, schemes: impl Iterator<Item = Scheme>) -> Option
 
 impl Display for ConversionList {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.conversions.is_empty() {
+            return writeln!(f, "no conversion is under way");
+        }
         let mut table = TextTable::new("REQUESTED|PATH");
         for conversion in &self.conversions {
             table.add_row(&[&conversion.requested, &conversion.path]);
         }
-        table.or_message("no conversion is under way").fmt(f)
+        table.fmt(f)
     }
 }
 

@@ -4,8 +4,9 @@ use std::ffi::OsString;
 use std::io::IsTerminal as _;
 use std::os::unix::ffi::OsStrExt as _;
 
+use eggs_admin::format::show_printable;
 use eggs_admin::reports::listing::{EntryReport, InodeReport};
-use eggs_admin::reports::rows::{TableReport, show_printable};
+use eggs_admin::reports::rows::TableReport;
 use eggs_client::{FollowLast, PathContext as _};
 use eggs_proto::Attributes;
 use futures::{StreamExt as _, TryStreamExt as _, stream};

@@ -1,10 +1,11 @@
 //! The verb `eggscli transient-files`.
 
 use eggs_admin::ErrorContext as _;
+use eggs_admin::format::show_printable;
 use eggs_admin::format::size::show_size;
 use eggs_admin::format::table::TextTable;
 use eggs_admin::format::time::show_span;
-use eggs_admin::reports::rows::{ReportRow, TableReport, show_printable};
+use eggs_admin::reports::rows::{ReportRow, TableReport};
 use eggs_client::{Client, ClientError};
 use eggs_proto::shard::{ShardQuery, ShardReply};
 use eggs_proto::{LIST_ENTRIES_MAX, ShardId};

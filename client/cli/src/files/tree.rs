@@ -3,8 +3,8 @@
 use std::ffi::OsString;
 use std::pin::pin;
 
+use eggs_admin::format::show_printable;
 use eggs_admin::format::size::show_size;
-use eggs_admin::reports::rows::show_printable;
 use eggs_client::{ClientError, PathContext as _};
 use eggs_proto::{InodeId, InodeKind};
 use futures::{StreamExt as _, TryStreamExt as _, stream};

@@ -6,8 +6,8 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::SystemTime;
 
+use eggs_admin::format::show_printable;
 use eggs_admin::format::time::{PointInTime, parse_when, show_log_ms};
-use eggs_admin::reports::rows::show_printable;
 use eggs_client::{
     ClientError, Intent, PathContext as _, PathError, PathVersions, TreeOptions, Versions,
 };

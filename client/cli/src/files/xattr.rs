@@ -6,7 +6,7 @@ use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 
 use clap::builder::{OsStringValueParser, TypedValueParser as _};
 use eggs_admin::ErrorContext as _;
-use eggs_admin::reports::rows::show_printable;
+use eggs_admin::format::show_printable;
 use eggs_client::{FollowLast, PathContext as _};
 use eggs_proto::hex::to_hex;
 use eggs_proto::{Xattr, XattrMode, XattrName};

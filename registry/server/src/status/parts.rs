@@ -128,7 +128,7 @@ impl NodeJson {
     }
 }
 
-const fn program_name(role: ProcessRole) -> &'static str {
+pub(super) const fn program_name(role: ProcessRole) -> &'static str {
     match role {
         ProcessRole::Registry => "eggsshuckle",
         ProcessRole::Shard => "eggsshard",

@@ -71,7 +71,7 @@ fn set_parent(
     answer == CdcAnswer::Repaired(Ok(()))
 }
 
-/// Takes a step as `eggs_client::Client::repair` does. Returns false if it is refused.
+/// Takes a step as `eggs_admin::fsck::fix_finding` does. Returns false if it is refused.
 fn take(world: &mut World, step: RepairStep) -> bool {
     let (shard, change): (_, ShardChange) = match step {
         RepairStep::Shard(repair) => (repair.shard(), ShardChange::Repair(repair)),
