@@ -27,46 +27,30 @@ pub(crate) struct AuditedChange {
 impl AuditedChange {
     /// Returns `None` for changes of transient files, and for the steps of servers.
     pub(crate) fn of_shard(id: RequestId, change: &C) -> Option<Self> {
+        let new = |verb, names, inode| {
+            Some(Self {
+                id,
+                verb,
+                names,
+                inode,
+            })
+        };
         let named = |verb, dir, names: &[&Name]| {
-            let names = names.iter().map(|&name| EntryName {
-                dir,
-                name: name.clone(),
-            });
-            Some(Self {
-                id,
-                verb,
-                names: names.collect(),
-                inode: None,
-            })
+            let names = names.iter().copied().cloned();
+            let entries = names.map(|name| EntryName { dir, name });
+            new(verb, entries.collect(), None)
         };
-        let of_inode = |verb, inode| {
-            Some(Self {
-                id,
-                verb,
-                names: Vec::new(),
-                inode: Some(inode),
-            })
-        };
+        let of_inode = |verb, inode| new(verb, Vec::new(), Some(inode));
         // A draft may be shown without any further request, at its deadline.
-        let of_draft = |verb, terms: &DraftTerms| {
-            let change = named(verb, terms.place.dir, &[&terms.place.name])?;
-            let inode = terms.replaces;
-            Some(Self { inode, ..change })
-        };
+        let of_draft = |verb, it: &DraftTerms| new(verb, vec![it.place.clone()], it.replaces);
         match change {
-            C::Commit(CommitContent {
-                file,
-                draft: None,
-                change,
-                ..
-            }) => match change {
+            C::Commit(commit @ CommitContent { draft: None, .. }) => match &commit.change {
                 ContentChange::Append(_) | ContentChange::Extend { .. } => {
-                    of_inode("append", *file)
+                    of_inode("append", commit.file)
                 }
-                ContentChange::Replace { place, .. } => Some(Self {
-                    inode: Some(*file),
-                    ..named("write", place.dir, &[&place.name])?
-                }),
+                ContentChange::Replace { place, .. } => {
+                    new("write", vec![place.clone()], Some(commit.file))
+                }
             },
             C::SaveDraft(draft) => of_draft("write", &draft.terms),
             C::RenewDraft(draft) => of_draft("renew", &draft.terms),
@@ -127,7 +111,8 @@ impl AuditedChange {
     /// of its inode. A change without a known directory is always logged.
     pub(crate) async fn run<T>(
         self,
-        (access, peer): (&AccessWatch, &Peer),
+        access: &AccessWatch,
+        peer: &Peer,
         holder: Option<InodeId>,
         answer: impl Future<Output = CallResult<T>>,
     ) -> CallResult<T> {

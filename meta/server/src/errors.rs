@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use eggs_proto::{CallError, CallResult, Refusal, encode};
+use eggs_raft::Group;
 use eggs_rpc::{Peer, Reply};
 use serde::Serialize;
 
@@ -36,4 +37,13 @@ pub(crate) fn outcome<T>(answer: &CallResult<T>) -> &'static str {
         Err(CallError::Malformed) => "malformed",
         Err(CallError::Forbidden) => "forbidden",
     }
+}
+
+/// Sends the client to the leader, unless this replica believes that it leads.
+pub(crate) fn require_leader(group: &Group) -> CallResult<()> {
+    if group.is_leader() {
+        return Ok(());
+    }
+    let leader = group.leader();
+    Err(CallError::NotLeader { leader })
 }

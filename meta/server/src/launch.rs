@@ -55,7 +55,6 @@ pub(crate) struct ProgramSpec<S> {
 #[derive(Debug)]
 pub struct RunningServer {
     address: SocketAddr,
-    http: Option<SocketAddr>,
     stop: CancellationToken,
     task: JoinHandle<anyhow::Result<()>>,
 }
@@ -64,11 +63,6 @@ impl RunningServer {
     /// The address for requests.
     pub const fn local_addr(&self) -> SocketAddr {
         self.address
-    }
-
-    /// The address for metrics and health.
-    pub const fn http_addr(&self) -> Option<SocketAddr> {
-        self.http
     }
 
     /// Returns a token that stops the server when cancelled.
@@ -198,7 +192,6 @@ impl ProcessParts {
         let task = tokio::spawn(self.supervise(node, background));
         Ok(RunningServer {
             address,
-            http: http_address,
             stop,
             task,
         })

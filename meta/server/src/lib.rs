@@ -27,15 +27,7 @@ mod metrics;
 mod router;
 mod shard;
 
+pub use cdc::start_cdc;
 pub use config::{InitialMembership, ServerConfig};
 pub use launch::RunningServer;
-
-/// Starts a server with a replica of each shard.
-pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> {
-    shard::start(config).await
-}
-
-/// Starts a server with a replica of the coordinator.
-pub async fn start_cdc(config: ServerConfig) -> anyhow::Result<RunningServer> {
-    cdc::start(config).await
-}
+pub use shard::start_shard;

@@ -29,7 +29,8 @@ use service::CdcService;
 use steps::ShardCaller;
 use waiters::OutcomeWaiters;
 
-pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer> {
+/// Starts a server with a replica of the coordinator.
+pub async fn start_cdc(config: ServerConfig) -> anyhow::Result<RunningServer> {
     let parts = ProcessParts::new(config, ProcessRole::Cdc, "eggscdc")?;
     let metrics = CdcMetrics::register(&parts.metrics);
     let driver = Arc::new(TransactionService {

@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use eggs_authorize::AuditLog;
 use eggs_authorize::access::{AccessWatch, needs};
-use eggs_authorize::{QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch};
+use eggs_authorize::{AuditLog, QuotaDemand, QuotaVerdict, QuotaWatch, RetentionWatch};
 use eggs_cdc::{CdcAnswer, CdcCommand};
 use eggs_cluster::{ClusterClient, Deadline};
 use eggs_host::{not_proposed, not_read};
@@ -25,7 +24,7 @@ use eggs_trace::name_request;
 use super::driver::TransactionService;
 use super::pause::{PauseGate, TransactionPause};
 use crate::audited_change::AuditedChange;
-use crate::errors;
+use crate::errors::{self, require_leader};
 use crate::fault::FaultBox;
 use crate::metrics::CdcMetrics;
 use crate::router::MessageService;
@@ -49,20 +48,7 @@ impl MessageService for CdcService {
     async fn serve(&self, node: &Arc<Node>, peer: &Peer, request: Request) -> Reply {
         let began = Instant::now();
         let deadline = request.deadline.into_std();
-        let permitted = match peer.identity.as_deref() {
-            None => Ok(()),
-            Some(identity) => {
-                let by = (peer, identity);
-                Box::pin(self.permit(node, by, &request.body, deadline)).await
-            }
-        };
-        let answer = match permitted {
-            Ok(()) => {
-                let caller = (peer, deadline);
-                self.answer(node, caller, &request.body).await
-            }
-            Err(error) => Err(error),
-        };
+        let answer = self.answer(node, peer, deadline, &request.body).await;
         let seconds = began.elapsed().as_secs_f64();
         self.metrics.request_seconds.observe(seconds);
         if peer.is_client && !matches!(answer, Err(CallError::NotLeader { .. })) {
@@ -87,10 +73,7 @@ impl MessageService for CdcService {
 
     fn pause_transactions(&self, node: &Node, ms: u32) -> CallResult<MetaReply> {
         let group = node.group(GroupId::CDC).ok_or(CallError::NotHosted)?;
-        if !group.is_leader() {
-            let leader = group.leader();
-            return Err(CallError::NotLeader { leader });
-        }
+        require_leader(&group)?;
         self.pause.set(ms);
         Ok(MetaReply::Done)
     }
@@ -100,18 +83,12 @@ impl CdcService {
     /// Checks a request of a restricted client (ADR 57).
     async fn permit(
         &self,
-        node: &Node,
-        (peer, identity): (&Peer, &ClientIdentity),
-        body: &[u8],
+        peer: &Peer,
+        identity: &ClientIdentity,
+        request: &CdcRequest,
         deadline: Instant,
     ) -> CallResult<()> {
-        let request: CdcRequest = decode_request(body)?;
-        let group = node.group(GroupId::CDC).ok_or(CallError::NotHosted)?;
-        if !group.is_leader() {
-            let leader = group.leader();
-            return Err(CallError::NotLeader { leader });
-        }
-        let (needs, no_files) = (needs::of_cdc(&request), |_, _| Ok(None));
+        let (needs, no_files) = (needs::of_cdc(request), |_, _| Ok(None));
         let checked = (self.access).check(identity, needs, None, no_files, Deadline::at(deadline));
         let checked = checked.await;
         if let Err(CallError::Refused(denial @ Refusal::Denied(_))) = &checked {
@@ -123,22 +100,27 @@ impl CdcService {
     async fn answer(
         &self,
         node: &Node,
-        (peer, deadline): (&Peer, Instant),
+        peer: &Peer,
+        deadline: Instant,
         body: &[u8],
     ) -> CallResult<CdcReply> {
         let role = peer.role;
         let request: CdcRequest = decode_request(body)?;
         name_request(request.kind());
         let group = node.group(GroupId::CDC).ok_or(CallError::NotHosted)?;
+        if let Some(identity) = &peer.identity {
+            require_leader(&group)?;
+            Box::pin(self.permit(peer, identity, &request, deadline)).await?;
+        }
         match request {
             CdcRequest::Run { id, operation } if self.access.is_auditing() => {
                 group.ready_to_read(deadline).await.map_err(not_read)?;
                 let change = AuditedChange::of_cdc(id, operation.clone());
-                let answer = self.run(&group, (role, deadline), id, operation);
-                Box::pin(change.run((&self.access, peer), None, answer)).await
+                let answer = self.run(&group, role, deadline, id, operation);
+                Box::pin(change.run(&self.access, peer, None, answer)).await
             }
             CdcRequest::Run { id, operation } => {
-                self.run(&group, (role, deadline), id, operation).await
+                self.run(&group, role, deadline, id, operation).await
             }
             CdcRequest::Status => {
                 group.ready_to_read(deadline).await.map_err(not_read)?;
@@ -162,7 +144,10 @@ impl CdcService {
             }
             CdcRequest::RepairParent { dir, known, parent } => {
                 let repair = CdcCommand::RepairParent { dir, known, parent };
-                repair_parent(&group, deadline, &repair).await
+                let CdcAnswer::Repaired(answer) = propose(&group, &repair, deadline).await? else {
+                    return Err(unexpected_reply());
+                };
+                Ok(answer.map(|()| CdcReply::Done)?)
             }
         }
     }
@@ -170,14 +155,12 @@ impl CdcService {
     async fn run(
         &self,
         group: &Group,
-        (role, deadline): (PeerRole, Instant),
+        role: PeerRole,
+        deadline: Instant,
         id: RequestId,
         operation: CdcOperation,
     ) -> CallResult<CdcReply> {
-        if !group.is_leader() {
-            let leader = group.leader();
-            return Err(CallError::NotLeader { leader });
-        }
+        require_leader(group)?;
         let retention = match RetentionDemand::of_transaction(&operation) {
             Some(demand) => Box::pin(self.retention.check(&demand, Deadline::at(deadline))).await?,
             None => None,
@@ -196,25 +179,11 @@ impl CdcService {
             Admission::Propose => CdcCommand::Begin { id, operation },
         };
         let mut waiting = self.driver.waiters.join(id);
-        let command = Command {
-            // The state machine itself remembers request ids. The reply table would forget long
-            // transactions too early.
-            header: group.header(None),
-            body: begin.encode(),
-        };
-        let reply = group
-            .propose(command, deadline)
-            .await
-            .map_err(not_proposed)?;
-        match CdcAnswer::decode(&reply) {
-            Some(CdcAnswer::Running(transaction)) => self.driver.wake.start(transaction),
-            Some(CdcAnswer::Finished { outcome, .. }) => return outcome.into_answer(),
-            Some(CdcAnswer::Overloaded) => return Err(CallError::Overloaded),
-            Some(CdcAnswer::Ignored | CdcAnswer::Repaired(_)) | None => {
-                return Err(CallError::Unavailable(
-                    "the state machine sent an unexpected reply".into(),
-                ));
-            }
+        match propose(group, &begin, deadline).await? {
+            CdcAnswer::Running(transaction) => self.driver.wake.start(transaction),
+            CdcAnswer::Finished { outcome, .. } => return outcome.into_answer(),
+            CdcAnswer::Overloaded => return Err(CallError::Overloaded),
+            CdcAnswer::Ignored | CdcAnswer::Repaired(_) => return Err(unexpected_reply()),
         }
         match tokio::time::timeout_at(deadline.into(), waiting.outcome()).await {
             Ok(Some(outcome)) => outcome.into_answer(),
@@ -226,27 +195,14 @@ impl CdcService {
     }
 }
 
-async fn repair_parent(
-    group: &Group,
-    deadline: Instant,
-    repair: &CdcCommand,
-) -> CallResult<CdcReply> {
-    let header = group.header(None); // a repeat does no harm
-    let body = repair.encode();
-    let reply = group
-        .propose(Command { header, body }, deadline)
-        .await
-        .map_err(not_proposed)?;
-    match CdcAnswer::decode(&reply) {
-        Some(CdcAnswer::Repaired(answer)) => Ok(answer.map(|()| CdcReply::Done)?),
-        Some(
-            CdcAnswer::Running(_)
-            | CdcAnswer::Finished { .. }
-            | CdcAnswer::Overloaded
-            | CdcAnswer::Ignored,
-        )
-        | None => Err(CallError::Unavailable(
-            "the state machine sent an unexpected reply".into(),
-        )),
-    }
+/// Proposes a command without a request id. The state machine recognizes a repeat itself, because
+/// the reply table would forget long transactions too early.
+async fn propose(group: &Group, command: &CdcCommand, deadline: Instant) -> CallResult<CdcAnswer> {
+    let (header, body) = (group.header(None), command.encode());
+    let reply = group.propose(Command { header, body }, deadline).await;
+    CdcAnswer::decode(&reply.map_err(not_proposed)?).ok_or_else(unexpected_reply)
+}
+
+fn unexpected_reply() -> CallError {
+    CallError::Unavailable("the state machine sent an unexpected reply".into())
 }

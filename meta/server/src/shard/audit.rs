@@ -1,28 +1,26 @@
 //! Finds the changes of a shard that belong into the audit log.
 
-use eggs_host::not_read;
-use eggs_proto::shard::{InodeHolder, ShardCall, ShardReply, ShardRequest};
-use eggs_proto::{CallError, CallResult, GroupId, decode_request};
-use eggs_raft::Node;
+use eggs_proto::CallResult;
+use eggs_proto::shard::{InodeHolder, ShardReply, ShardRequest};
 use eggs_rpc::Peer;
 
-use super::service::{RequestContext, ShardService};
+use super::access::read_holder;
+use super::audited_read::subject_of;
+use super::context::RequestContext;
+use super::service::ShardService;
 use crate::audited_change::AuditedChange;
 
 impl ShardService {
     /// Answers a request, and logs it if it changes or reads an audited directory.
     pub(super) async fn answer_audited(
         &self,
-        node: &Node,
+        call: &RequestContext<'_>,
         peer: &Peer,
-        caller: RequestContext,
-        body: &[u8],
+        request: ShardRequest,
     ) -> CallResult<ShardReply> {
-        let answer = Box::pin(self.answer(node, caller, body));
         if !self.access.is_auditing() {
-            return answer.await;
+            return Box::pin(self.answer(call, peer, request)).await;
         }
-        let ShardCall { shard, request } = decode_request(body)?;
         let change = match &request {
             // The CDC logs its transactions itself.
             ShardRequest::Change {
@@ -33,28 +31,21 @@ impl ShardService {
                 None
             }
         };
+        let read = subject_of(&request).filter(|_| peer.is_client);
+        let answer = Box::pin(self.answer(call, peer, request));
         let Some(change) = change else {
             let reply = answer.await?;
-            self.log_read(node, peer, &request).await?;
+            if let Some((verb, inode)) = read.filter(|_| self.access.is_auditing_reads()) {
+                self.log_read(call, peer, verb, inode).await?;
+            }
             return Ok(reply);
         };
-        let group = node
-            .group(GroupId::of_shard(shard))
-            .ok_or(CallError::NotHosted)?;
-        group
-            .ready_to_read(caller.deadline)
-            .await
-            .map_err(not_read)?;
-        let holder_of =
-            |inode| group.read_local(|store| eggs_shard::inode_holder(shard, store, inode, None));
-        let found = change.inode.map(holder_of).transpose();
-        let holder = match found
-            .map_err(|fault| self.fault.report(&fault))?
-            .map(|found| found.holder)
-        {
+        call.ready_to_read().await?;
+        let found = change.inode.map(|inode| read_holder(call, inode, None));
+        let holder = match found.transpose()?.map(|found| found.holder) {
             Some(InodeHolder::Directory(dir)) => Some(dir),
             Some(InodeHolder::Writer | InodeHolder::Unknown) | None => None,
         };
-        change.run((&self.access, peer), holder, answer).await
+        change.run(&self.access, peer, holder, answer).await
     }
 }

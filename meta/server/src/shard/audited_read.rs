@@ -6,11 +6,11 @@
 use eggs_authorize::AuditLog;
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{InodeHolder, ShardChange, ShardQuery as Q, ShardRequest};
-use eggs_proto::{CallError, CallResult, GroupId, InodeId};
-use eggs_raft::Node;
+use eggs_proto::{CallResult, InodeId};
 use eggs_rpc::Peer;
 use serde_json::json;
 
+use super::context::RequestContext;
 use super::service::ShardService;
 use crate::audited_change::shown;
 
@@ -18,24 +18,17 @@ impl ShardService {
     /// Logs an answered request if it read in an audited directory, or in an unknown one.
     pub(super) async fn log_read(
         &self,
-        node: &Node,
+        call: &RequestContext<'_>,
         peer: &Peer,
-        request: &ShardRequest,
+        verb: &str,
+        inode: InodeId,
     ) -> CallResult<()> {
-        let read =
-            subject_of(request).filter(|_| peer.is_client && self.access.is_auditing_reads());
-        let Some((verb, inode)) = read else {
-            return Ok(());
-        };
-        let shard = inode.shard();
-        let group = node
-            .group(GroupId::of_shard(shard))
-            .ok_or(CallError::NotHosted)?;
-        let found = group.read_local(|store| {
+        let shard = call.shard;
+        let found = call.read(|store| {
             let holder = eggs_shard::inode_holder(shard, store, inode, None)?.holder;
             eggs_shard::file_name(shard, store, inode).map(|name| (holder, name))
         });
-        let (dir, name) = match found.map_err(|fault| self.fault.report(&fault))? {
+        let (dir, name) = match found? {
             (InodeHolder::Directory(dir), name) => (Some(dir), name.as_ref().map(shown)),
             (InodeHolder::Writer | InodeHolder::Unknown, _) => (None, None),
         };
@@ -57,7 +50,7 @@ impl ShardService {
 }
 
 /// The verb and the inode of a request that returned content or names.
-fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
+pub(super) fn subject_of(request: &ShardRequest) -> Option<(&'static str, InodeId)> {
     let query = match request {
         ShardRequest::Query { query, .. } => query,
         ShardRequest::Change {

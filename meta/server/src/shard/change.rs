@@ -12,17 +12,17 @@ use eggs_proto::hello::PeerRole;
 use eggs_proto::retention::RetentionDemand;
 use eggs_proto::shard::{ReportTrees, ShardChange, ShardQuery, ShardReply, Touched};
 use eggs_proto::{
-    CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, ShardId, Time, decode, encode,
+    CallError, CallResult, InodeId, PolicyKind, Refusal, RequestId, Time, decode, encode,
 };
-use eggs_raft::Group;
 use eggs_rpc::clock;
 use eggs_shard::leader::{Admission, admit};
 use eggs_shard::trees::{GATHER, GATHER_QUOTA};
 use eggs_shard::{PrepareContext, ShardCommand, lock_demand, quota_charge};
 
+use super::context::RequestContext;
 use super::data_news::WatchedChange;
 use super::schemes::{of_root, sets_root_policy, stored_by};
-use super::service::{RequestContext, ShardService};
+use super::service::ShardService;
 
 /// The timeout for fetching the cluster map.
 const MAP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,43 +30,39 @@ const MAP_TIMEOUT: Duration = Duration::from_secs(5);
 impl ShardService {
     pub(super) async fn change(
         &self,
-        group: &Group,
-        shard: ShardId,
-        (caller, client): (RequestContext, u64),
-        (id, change): (RequestId, ShardChange),
+        call: &RequestContext<'_>,
+        client: u64,
+        id: RequestId,
+        change: ShardChange,
     ) -> CallResult<ShardReply> {
+        let (group, shard) = (&call.group, call.shard);
         clock::wait_for_date().await;
-        let retention = self.check_retention(group, shard, caller, &change).await?;
+        let retention = self.check_retention(call, &change).await?;
         let now = clock::date();
         let (used, sets_root_policy) = (stored_by(&change), sets_root_policy(&change));
         let watched = WatchedChange::of(&change);
-        let (quota, charged) = self.quota_verdict(group, shard, &change).await?;
+        let (quota, charged) = self.quota_verdict(call, &change).await?;
         let gather = self.gather_time(&change, charged);
         let quota = (quota == QuotaVerdict::Exceeds).then_some(Refusal::QuotaExceeded);
         let growth = eggs_shard::growth(&change);
-        let command = match admit(growth, caller.origin, group.space(), retention.or(quota)) {
+        let command = match admit(growth, call.origin, group.space(), retention.or(quota)) {
             Admission::RefuseInLog(refusal) => ShardCommand::refused(refusal),
             Admission::RefuseAtOnce(refusal) => return Err(refusal.into()),
-            Admission::Propose => {
-                self.command(group, (shard, now), caller.origin, change)
-                    .await?
-            }
+            Admission::Propose => self.command(call, now, change).await?,
         };
-        let command = group
-            .read_local(|store| command.on_behalf_of(client, shard, store))
-            .map_err(|fault| self.fault.report(&fault))?;
+        let command = call.read(|store| command.on_behalf_of(client, shard, store))?;
         let view = self.cluster.snapshot();
         let keys = |service| view.keys.get(&service).cloned();
         let body = encode(&command);
         let header = group.header(Some(id));
         let reply = group
-            .propose(Command { header, body }, caller.deadline)
+            .propose(Command { header, body }, call.deadline)
             .await
             .map_err(not_proposed)?;
         let reply: Result<ShardReply, Refusal> = decode(&reply).map_err(|_| {
             // This is the server's own reply. It may come from an older version, remembered for the
             // same request id.
-            CallError::Unavailable("the remembered reply does not decode".into())
+            CallError::Unavailable("cannot decode the stored reply to this request".into())
         })?;
         // Schemes without enough disks are noted, too. They matter most.
         if let (Some(used), Ok(_) | Err(Refusal::NoSpace { .. })) = (used, &reply) {
@@ -79,7 +75,7 @@ impl ShardService {
         self.changed.note(shard, gather);
         eggs_shard::finish(&mut reply, &keys);
         if sets_root_policy {
-            self.note_root_policy(group, shard, caller);
+            self.note_root_policy(call);
         }
         Ok(reply)
     }
@@ -87,41 +83,34 @@ impl ShardService {
     /// Returns the refusal of a change that would end old versions early (ADR 82).
     async fn check_retention(
         &self,
-        group: &Group,
-        shard: ShardId,
-        caller: RequestContext,
+        call: &RequestContext<'_>,
         change: &ShardChange,
     ) -> CallResult<Option<Refusal>> {
-        let mut demand = match caller.origin {
+        let mut demand = match call.origin {
             PeerRole::Client => RetentionDemand::of_policy(change),
             PeerRole::Server => None,
         };
         if demand.is_none() && self.retention.may_have_locks() {
-            let steady = group.clock().steady;
-            demand = group
-                .read_local(|store| lock_demand(shard, store, change, steady))
-                .map_err(|fault| self.fault.report(&fault))?;
+            let steady = call.group.clock().steady;
+            demand = call.read(|store| lock_demand(call.shard, store, change, steady))?;
         }
         let Some(demand) = demand else {
             return Ok(None);
         };
         // In a box, because other changes must not pay for its size.
-        Box::pin(self.retention.check(&demand, Deadline::at(caller.deadline))).await
+        Box::pin(self.retention.check(&demand, Deadline::at(call.deadline))).await
     }
 
     /// Checks a change against the quotas above its directory. Also returns that directory.
     async fn quota_verdict(
         &self,
-        group: &Group,
-        shard: ShardId,
+        call: &RequestContext<'_>,
         change: &ShardChange,
     ) -> CallResult<(QuotaVerdict, Option<InodeId>)> {
         if !self.quotas.any() {
             return Ok((QuotaVerdict::Fits, None));
         }
-        let charge = group
-            .read_local(|store| quota_charge(shard, store, change))
-            .map_err(|fault| self.fault.report(&fault))?;
+        let charge = call.read(|store| quota_charge(call.shard, store, change))?;
         let verdict = match charge {
             Some((dir, charge)) => self.quotas.check(QuotaDemand::Adds { dir, charge }).await,
             None => QuotaVerdict::Fits,
@@ -150,11 +139,10 @@ impl ShardService {
     }
 
     /// Notes how files will be stored, so that the registry judges a new cluster by it.
-    fn note_root_policy(&self, group: &Group, shard: ShardId, caller: RequestContext) {
+    fn note_root_policy(&self, call: &RequestContext<'_>) {
         let query = ShardQuery::Directory { dir: InodeId::ROOT };
-        let read =
-            |store: &dyn StoreRead| self.answer_from(store, (shard, Time(0)), caller, &query);
-        if let Ok(ShardReply::Directory(info)) = group.read_local(read) {
+        let read = |store: &dyn StoreRead| self.answer_from(call, store, Time(0), &query);
+        if let Ok(ShardReply::Directory(info)) = call.group.read_local(read) {
             let mut placing = info.policies.clone();
             placing.retain(|one| matches!(one.kind(), PolicyKind::Extent | PolicyKind::Class));
             self.news.note(DataNews::RootPolicies(placing));
@@ -166,16 +154,15 @@ impl ShardService {
     /// Prepares the command for a change.
     async fn command(
         &self,
-        group: &Group,
-        (shard, now): (ShardId, Time),
-        origin: PeerRole,
+        call: &RequestContext<'_>,
+        now: Time,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
-        let command = self.prepare(group, (shard, now), origin, change)?;
+        let command = self.prepare(call, now, change)?;
         if command.is_short_of_space() && self.cluster.refresh(MAP_TIMEOUT).await.is_ok() {
             // Disks may have joined since the map was fetched. One more fetch costs little on a
             // full cluster.
-            return self.prepare(group, (shard, now), origin, command.change);
+            return self.prepare(call, now, command.change);
         }
         Ok(command)
     }
@@ -183,9 +170,8 @@ impl ShardService {
     /// Prepares the command with the current cluster map.
     fn prepare(
         &self,
-        group: &Group,
-        (shard, now): (ShardId, Time),
-        origin: PeerRole,
+        call: &RequestContext<'_>,
+        now: Time,
         change: ShardChange,
     ) -> CallResult<ShardCommand> {
         let view = self.cluster.snapshot();
@@ -195,12 +181,10 @@ impl ShardService {
             most_free: view.most_free,
             shares: &self.shares.current(),
             entropy: rand::random(),
-            origin,
+            origin: call.origin,
             now,
         };
-        group
-            .read_local(|store| eggs_shard::prepare(shard, store, &context, change))
-            .map_err(|fault| self.fault.report(&fault))?
+        call.read(|store| eggs_shard::prepare(call.shard, store, &context, change))?
             .map_err(CallError::Refused)
     }
 }

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use arc_swap::ArcSwap;
 use eggs_cluster::ClusterClient;
 use eggs_shard::{DiskWatch, Shares};
-use tokio_util::sync::CancellationToken;
 
 /// The time between two requests. Latencies cover the last minute.
 const LOOK: Duration = Duration::from_secs(30);
@@ -26,17 +25,13 @@ impl DiskShares {
         self.0.load_full()
     }
 
-    /// Updates the shares until `stop`.
-    pub async fn run(self, cluster: ClusterClient, stop: CancellationToken) {
+    /// Updates the shares for ever.
+    pub async fn run(self, cluster: ClusterClient) {
         let began = Instant::now();
         let mut watch = DiskWatch::default();
         let mut reduced = 0;
         loop {
-            tokio::select! {
-                biased;
-                () = stop.cancelled() => return,
-                () = tokio::time::sleep(LOOK) => {}
-            }
+            tokio::time::sleep(LOOK).await;
             let disks = match cluster.disks(TIMEOUT).await {
                 Ok(disks) => disks,
                 Err(error) => {

@@ -8,23 +8,25 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use eggs_host::not_read;
-use eggs_machine::{Command, StoreRead};
+use eggs_machine::Command;
 use eggs_proto::registry::SpaceLevel;
 use eggs_proto::settings::AuditScope;
 use eggs_proto::shard::{
-    AllowLongLeases, LeaseRequest, LoanBatch, LoanStage, RecallRequest, ShardChange, ShardReply,
+    AllowLongLeases, LeaseRequest, LoanStage, RecallRequest, ShardChange, ShardReply,
 };
-use eggs_proto::{CallError, CallResult, LEASE_MS, Refusal, RequestId, ShardId, Time, encode};
+use eggs_proto::{CallError, CallResult, LEASE_MS, Refusal, RequestId, ShardId, encode};
 use eggs_raft::Group;
 use eggs_rpc::clock;
 use eggs_shard::ShardCommand;
 use eggs_shard::leader::{
-    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader, ShardView,
+    Fate, LEASE_MAX, LeaderStep, PendingRequest, Reign, RequestTicket, ShardLeader,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
-use super::service::{RequestContext, ShardService};
+use super::context::RequestContext;
+use super::service::ShardService;
+use crate::errors::require_leader;
 
 /// The time-out for proposing a record of long leases.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(3);
@@ -89,10 +91,10 @@ impl ShardService {
     /// Waits as long as the leader says. Returns its last step, which is no wait.
     pub(super) async fn await_turn(
         &self,
-        (group, shard): (&Group, ShardId),
-        deadline: Instant,
+        call: &RequestContext<'_>,
         pending: PendingRequest,
     ) -> CallResult<(LeaderStep, RequestUnderWay<'_>)> {
+        let (shard, deadline) = (call.shard, call.deadline);
         let mut request = RequestUnderWay {
             leaders: &self.leaders,
             shard,
@@ -105,9 +107,9 @@ impl ShardService {
                 let mut leader = self.leaders.of(shard);
                 let pending = request.pending.as_mut().expect("only a drop takes it");
                 let now = Instant::now();
-                let step = group.read_local(|store| leader.rules.step(now, store, pending));
+                let step = call.read(|store| leader.rules.step(now, store, pending));
                 leader.wake();
-                let (ticket, until) = match step.map_err(|fault| self.fault.report(&fault))? {
+                let (ticket, until) = match step? {
                     LeaderStep::Wait(ticket, until) => (ticket, until),
                     step @ (LeaderStep::Serve | LeaderStep::Recall(_)) => {
                         return Ok((step, request));
@@ -123,48 +125,39 @@ impl ShardService {
             if Instant::now() >= deadline {
                 return Err(CallError::Deadline);
             }
-            require_leader(group)?;
+            require_leader(&call.group)?;
         }
     }
 
     /// Runs a change for `client`, after the recalls and leases that it has to wait for.
     pub(super) async fn change_in_turn(
         &self,
-        group: &Group,
-        shard: ShardId,
-        caller: RequestContext,
+        call: &RequestContext<'_>,
         client: u64,
-        (id, change): (RequestId, ShardChange),
+        id: RequestId,
+        change: ShardChange,
     ) -> CallResult<ShardReply> {
+        let group = &call.group;
         require_leader(group)?;
         if !group.has_applied_own_term() {
             // A new leader may not have applied all drafts yet.
-            let ready = Box::pin(group.ready_to_read(caller.deadline));
-            ready.await.map_err(not_read)?;
+            Box::pin(call.ready_to_read()).await?;
         }
         // The log has one line for each change of an audited directory, with its user.
-        if let ShardChange::Loan(LoanBatch {
-            dir,
-            stage: LoanStage::Begin,
-            ..
-        }) = &change
+        if let ShardChange::Loan(batch) = &change
+            && batch.stage == LoanStage::Begin
             && self.access.is_auditing()
-            && Box::pin(self.access.is_audited(*dir, AuditScope::Changes)).await
+            && Box::pin(self.access.is_audited(batch.dir, AuditScope::Changes)).await
         {
             return Err(Refusal::Unsupported.into());
         }
         let (steady, since) = (group.clock().steady, group.leads_since());
-        let pending = group
-            .read_local(|store| {
-                PendingRequest::change(view(shard, store, steady), since, client, &change)
-            })
-            .map_err(|fault| self.fault.report(&fault))?;
-        let turn = self.await_turn((group, shard), caller.deadline, pending);
-        let (_, mut request) = turn.await?;
+        let pending = call.read(|store| {
+            PendingRequest::change(call.view(store, steady), since, client, &change)
+        })?;
+        let (_, mut request) = self.await_turn(call, pending).await?;
         request.fate = Fate::Unknown; // if this task is dropped
-        let answer = self
-            .change(group, shard, (caller, client), (id, change))
-            .await;
+        let answer = self.change(call, client, id, change).await;
         request.fate = Fate::of(&answer);
         answer
     }
@@ -172,17 +165,14 @@ impl ShardService {
     /// Takes an owner's answer to a recall, and waits for the next recall.
     pub(super) async fn await_recall(
         &self,
-        group: &Group,
-        shard: ShardId,
-        caller: RequestContext,
+        call: &RequestContext<'_>,
         poll: RecallRequest,
     ) -> CallResult<ShardReply> {
         // A deposed leader must not keep the owner from the new one.
-        let deadline = caller.deadline;
-        group.ready_to_read(deadline).await.map_err(not_read)?;
-        let timeout = deadline.saturating_duration_since(Instant::now());
+        call.ready_to_read().await?;
+        let timeout = call.deadline.saturating_duration_since(Instant::now());
         let pending = PendingRequest::poll(poll, timeout);
-        let (step, _) = self.await_turn((group, shard), deadline, pending).await?;
+        let (step, _) = self.await_turn(call, pending).await?;
         Ok(ShardReply::Recall(match step {
             LeaderStep::Recall(recall) => recall,
             LeaderStep::Serve | LeaderStep::Wait(..) => None,
@@ -192,9 +182,7 @@ impl ShardService {
     /// Grants a lease of a directory and returns its entries.
     pub(super) async fn lease(
         &self,
-        group: &Group,
-        shard: ShardId,
-        caller: RequestContext,
+        call: &RequestContext<'_>,
         wanted: &LeaseRequest,
     ) -> CallResult<ShardReply> {
         // The holder would list the directory and open its files without a line in the log.
@@ -203,8 +191,9 @@ impl ShardService {
         {
             return Ok(ShardReply::Leased(None));
         }
+        let group = &call.group;
         let reign = group
-            .leader_lease(caller.deadline, LEASE_MAX)
+            .leader_lease(call.deadline, LEASE_MAX)
             .await
             .map_err(not_read)?;
         let Some(reign) = reign else {
@@ -215,9 +204,9 @@ impl ShardService {
             until: reign.until,
         };
         let steady = group.clock().steady;
-        let rules = &mut self.leaders.of(shard).rules;
-        let granted = group.read_local(|store| {
-            let view = view(shard, store, steady);
+        let rules = &mut self.leaders.of(call.shard).rules;
+        let granted = call.read(|store| {
+            let view = call.view(store, steady);
             let reply = rules.grant(Instant::now(), view, reign, wanted)?;
             if let (Ok(ShardReply::Leased(Some(lease))), Some(_)) = (&reply, wanted.recall_owner)
                 && u64::from(lease.ms) <= LEASE_MS
@@ -227,7 +216,7 @@ impl ShardService {
             }
             Ok(reply)
         });
-        Ok(granted.map_err(|fault| self.fault.report(&fault))??)
+        Ok(granted??)
     }
 }
 
@@ -244,21 +233,4 @@ async fn allow_long_leases(group: Group, record: AllowLongLeases) {
     if let Err(error) = group.propose(Command { header, body }, deadline).await {
         tracing::debug!(%error, "cannot record long leases");
     }
-}
-
-const fn view(shard: ShardId, store: &dyn StoreRead, steady: Time) -> ShardView<'_> {
-    ShardView {
-        shard,
-        store,
-        steady,
-    }
-}
-
-/// Sends the client to the leader, unless this replica believes that it leads.
-pub(super) fn require_leader(group: &Group) -> CallResult<()> {
-    if group.is_leader() {
-        return Ok(());
-    }
-    let leader = group.leader();
-    Err(CallError::NotLeader { leader })
 }

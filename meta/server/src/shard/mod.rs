@@ -4,10 +4,10 @@ mod access;
 mod audit;
 mod audited_read;
 mod change;
+mod context;
 mod data_news;
 mod disk_shares;
 mod leader;
-mod peers;
 mod query;
 mod schemes;
 mod service;
@@ -29,12 +29,12 @@ use crate::{RunningServer, ServerConfig};
 use data_news::DataReporter;
 use disk_shares::DiskShares;
 use leader::ShardLeaders;
-use peers::ShardPeers;
 use schemes::SchemesInUse;
 use service::ShardService;
 use tree_totals::{ChangedShards, TreeReporter};
 
-pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer> {
+/// Starts a server with a replica of each shard.
+pub async fn start_shard(config: ServerConfig) -> anyhow::Result<RunningServer> {
     let parts = ProcessParts::new(config, ProcessRole::Shard, "eggsshard")?;
     let service = ShardService {
         cluster: parts.host.cluster.clone(),
@@ -63,28 +63,15 @@ pub(crate) async fn start(config: ServerConfig) -> anyhow::Result<RunningServer>
     };
     let (cluster, stop) = (parts.host.cluster.clone(), parts.stop.clone());
     let running = parts.launch(program).await?;
-    let shares = router.service.shares.clone();
-    tokio::spawn(shares.run(cluster.clone(), stop.clone()));
+    let shares = router.service.shares.clone().run(cluster.clone());
+    tokio::spawn(stop.clone().run_until_cancelled_owned(shares));
     let reporting = router.service.news.clone().run(cluster.clone());
     tokio::spawn(stop.clone().run_until_cancelled_owned(reporting));
     if let Some(node) = router.node.get().cloned() {
         let schemes = router.service.schemes.clone();
         let used = move || schemes.take();
-        tokio::spawn(report_schemes(
-            cluster.clone(),
-            node.id(),
-            used,
-            stop.clone(),
-        ));
-        let mut client = [0; 8];
-        getrandom::fill(&mut client).map_err(|error| anyhow::anyhow!("no entropy: {error}"))?;
-        let client = u64::from_le_bytes(client);
-        let peers = ShardPeers {
-            cluster,
-            router,
-            node,
-        };
-        tokio::spawn(TreeReporter { peers, client }.run(stop));
+        tokio::spawn(report_schemes(cluster, node.id(), used, stop.clone()));
+        tokio::spawn(TreeReporter { router, node }.run(stop));
     }
     Ok(running)
 }

@@ -2,14 +2,15 @@
 
 use eggs_host::not_read;
 use eggs_machine::StoreRead;
-use eggs_proto::shard::{ShardQuery, ShardReply};
-use eggs_proto::{CallError, CallResult, Refusal, ShardId, Time};
+use eggs_proto::shard::{QueryRoute, ShardQuery, ShardReply};
+use eggs_proto::{CallError, CallResult, Refusal, Time};
 use eggs_raft::Group;
 use eggs_shard::QueryContext;
-use eggs_shard::leader::{PendingRequest, QuerySender, ShardView};
+use eggs_shard::leader::{PendingRequest, QuerySender};
 
-use super::leader::require_leader;
-use super::service::{RequestContext, ShardService};
+use super::context::RequestContext;
+use super::service::ShardService;
+use crate::errors::require_leader;
 
 /// What the first look at the state gives.
 enum QueryOutcome {
@@ -19,66 +20,53 @@ enum QueryOutcome {
 }
 
 impl ShardService {
+    /// Only the leader answers the queries of fsck, because they keep a replica busy for long. It
+    /// also answers tests of locks, because only the leader sees a deadline pass.
     pub(super) async fn query(
         &self,
-        group: &Group,
-        shard: ShardId,
-        by @ (caller, _): (RequestContext, QuerySender),
+        call: &RequestContext<'_>,
+        route: QueryRoute,
         query: ShardQuery,
     ) -> CallResult<ShardReply> {
-        group
-            .ready_to_read(caller.deadline)
-            .await
-            .map_err(not_read)?;
-        if let ShardQuery::Audit { .. } = query {
-            return self.audit(group, shard, caller, query).await;
-        }
-        let now = steady_time(group, &query);
-        let found = group.read_local(|store| self.look(store, (shard, now), by, &query))?;
-        self.settle((group, shard), by, &query, found).await
-    }
-
-    /// Answers a query on any replica. Audits go to the leader, because they keep a replica busy
-    /// for long. So do tests of locks, because only the leader sees a deadline pass.
-    pub(super) async fn query_any_replica(
-        &self,
-        group: &Group,
-        shard: ShardId,
-        caller: RequestContext,
-        query: ShardQuery,
-    ) -> CallResult<ShardReply> {
-        let by = (caller, QuerySender::Peer(caller.origin));
-        if let ShardQuery::Audit { .. }
-        | ShardQuery::AuditTrees { .. }
-        | ShardQuery::TestLock { .. } = query
-        {
-            return self.query(group, shard, by, query).await;
-        }
-        let point = group.ready_to_read_anywhere(caller.deadline).await;
-        let point = point.map_err(not_read)?;
-        let now = steady_time(group, &query);
-        let look = |store: &dyn StoreRead| self.look(store, (shard, now), by, &query);
-        let being_replaced = || {
-            let what = "a checkpoint is being installed";
-            Err(CallError::Unavailable(what.into()))
+        let sender = match route {
+            QueryRoute::Leader | QueryRoute::AnyReplica => QuerySender::Peer(call.origin),
+            QueryRoute::LoanHolder(holder) => QuerySender::Holder(holder),
         };
-        let found = group.read_at(point, look).unwrap_or_else(being_replaced)?;
-        self.settle((group, shard), by, &query, found).await
+        let needs_leader = matches!(
+            query,
+            ShardQuery::Audit { .. } | ShardQuery::AuditTrees { .. } | ShardQuery::TestLock { .. }
+        );
+        let group = &call.group;
+        let point = if route == QueryRoute::AnyReplica && !needs_leader {
+            let point = group.ready_to_read_anywhere(call.deadline).await;
+            Some(point.map_err(not_read)?)
+        } else {
+            call.ready_to_read().await?;
+            None
+        };
+        if let ShardQuery::Audit { .. } = query {
+            return self.audit(call, query).await;
+        }
+        let now = steady_time(group, &query);
+        let look = |store: &dyn StoreRead| self.look(call, store, now, sender, &query);
+        let being_replaced = || CallError::Unavailable("a checkpoint is being installed".into());
+        let found = match point {
+            Some(point) => group.read_at(point, look).ok_or_else(being_replaced)??,
+            None => group.read_local(look)?,
+        };
+        self.settle(call, sender, &query, found).await
     }
 
     fn look(
         &self,
+        call: &RequestContext<'_>,
         store: &dyn StoreRead,
-        (shard, now): (ShardId, Time),
-        (caller, sender): (RequestContext, QuerySender),
+        now: Time,
+        sender: QuerySender,
         query: &ShardQuery,
     ) -> CallResult<QueryOutcome> {
-        let answer = self.answer_from(store, (shard, now), caller, query);
-        let view = ShardView {
-            shard,
-            store,
-            steady: now,
-        };
+        let answer = self.answer_from(call, store, now, query);
+        let view = call.view(store, now);
         let pending = PendingRequest::query(view, sender, query, answer.as_ref().ok());
         match pending.map_err(|fault| self.fault.report(&fault))? {
             Some(pending) => Ok(QueryOutcome::Recall(Box::new(pending))),
@@ -86,21 +74,21 @@ impl ShardService {
         }
     }
 
-    /// Returns the answer. After a recall, which only the leader can make, it reads the state anew.
+    /// Returns the answer. After a recall, which only the leader can make, it repeats the read.
     async fn settle(
         &self,
-        (group, shard): (&Group, ShardId),
-        by @ (caller, _): (RequestContext, QuerySender),
+        call: &RequestContext<'_>,
+        sender: QuerySender,
         query: &ShardQuery,
         found: QueryOutcome,
     ) -> CallResult<ShardReply> {
-        let look = || {
-            let at = (shard, group.clock().steady);
-            group.read_local(|store| self.look(store, at, by, query))
-        };
+        let group = &call.group;
         let found = match found {
             // The first look did not know the time, and the loan may have expired.
-            QueryOutcome::Recall(met) if met.has_met_loan() => look()?,
+            QueryOutcome::Recall(met) if met.has_met_loan() => {
+                let now = group.clock().steady;
+                group.read_local(|store| self.look(call, store, now, sender, query))?
+            }
             found => found,
         };
         let pending = match found {
@@ -108,36 +96,35 @@ impl ShardService {
             QueryOutcome::Recall(pending) => pending,
         };
         require_leader(group)?;
-        let deadline = caller.deadline;
         // In a box, because other queries must not pay for its size.
         Box::pin(async {
-            self.await_turn((group, shard), deadline, *pending).await?;
-            group.ready_to_read(deadline).await.map_err(not_read)
+            self.await_turn(call, *pending).await?;
+            call.ready_to_read().await
         })
         .await?;
-        let at = (shard, group.clock().steady);
-        group.read_local(|store| match self.look(store, at, by, query)? {
+        let now = group.clock().steady;
+        group.read_local(|store| match self.look(call, store, now, sender, query)? {
             QueryOutcome::Answer(reply) => Ok(reply),
             QueryOutcome::Recall(met) if met.has_met_loan() => Err(Refusal::Locked.into()),
-            QueryOutcome::Recall(_) => self.answer_from(store, at, caller, query),
+            QueryOutcome::Recall(_) => self.answer_from(call, store, now, query),
         })
     }
 
     pub(super) fn answer_from(
         &self,
+        call: &RequestContext<'_>,
         store: &dyn StoreRead,
-        (shard, now): (ShardId, Time),
-        caller: RequestContext,
+        now: Time,
         query: &ShardQuery,
     ) -> CallResult<ShardReply> {
         let view = self.cluster.snapshot();
         let keys = |service| view.keys.get(&service).cloned();
         let context = QueryContext {
             keys: &keys,
-            origin: caller.origin,
+            origin: call.origin,
             now,
         };
-        let mut reply = eggs_shard::query(shard, store, &context, query)
+        let mut reply = eggs_shard::query(call.shard, store, &context, query)
             .map_err(|fault| self.fault.report(&fault))??;
         if let ShardReply::Directory(info) = &mut reply {
             info.has_retention_lock = self.retention.has_lock(info.attributes.inode);
@@ -147,18 +134,12 @@ impl ShardService {
 
     /// Runs an audit on a blocking thread, because it takes long. It reads a consistent snapshot,
     /// so the shard continues.
-    async fn audit(
-        &self,
-        group: &Group,
-        shard: ShardId,
-        caller: RequestContext,
-        query: ShardQuery,
-    ) -> CallResult<ShardReply> {
-        let group = group.clone();
+    async fn audit(&self, call: &RequestContext<'_>, query: ShardQuery) -> CallResult<ShardReply> {
+        let (group, shard, origin) = (call.group.clone(), call.shard, call.origin);
         let read = tokio::task::spawn_blocking(move || {
             let context = QueryContext {
                 keys: &|_| None, // only certificates need them
-                origin: caller.origin,
+                origin,
                 now: Time(0), // an audit checks no deadline
             };
             group.read_local(|store| eggs_shard::query(shard, store, &context, &query))

@@ -2,9 +2,14 @@
 //! server leads to the shards of their parents, as [`eggs_shard::trees`] decides.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use eggs_proto::{GroupId, RequestId, ShardId};
+use eggs_cluster::{Deadline, GroupCall};
+use eggs_proto::hello::PeerRole;
+use eggs_proto::shard::{ShardCall, ShardChange, ShardReply, ShardRequest};
+use eggs_proto::{GroupId, ShardId};
+use eggs_raft::{Group, Node};
 use eggs_shard::trees::{
     ROUND_MAX, ReportRound, ReportSchedule, RoundAction, RoundEvent, RoundResult, pending,
 };
@@ -13,8 +18,15 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use super::peers::ShardPeers;
+use super::context::RequestContext;
+use super::service::ShardService;
+use crate::router::RequestRouter;
 
+/// The timeout of a request to one replica.
+const ATTEMPT: Duration = Duration::from_secs(2);
+/// The timeout of a request to a shard. It is short, because the work for other shards waits behind
+/// a shard without a leader.
+const CALL: Duration = Duration::from_secs(3);
 /// The number of shards handled at the same time.
 const SHARDS_IN_FLIGHT: usize = 8;
 
@@ -45,45 +57,25 @@ impl ChangedShards {
     /// Takes the shards whose rounds begin now.
     fn take(&self) -> BTreeSet<ShardId> {
         let now = Instant::now();
-        let due = self
-            .due
-            .lock()
-            .extract_if(.., |_, at| *at <= now)
-            .collect::<Vec<_>>();
-        due.into_iter().map(|(shard, _)| shard).collect()
+        let mut all = self.due.lock();
+        let due = all.extract_if(.., |_, at| *at <= now);
+        due.map(|(shard, _)| shard).collect()
     }
 }
 
 /// Reports totals to the shards of parent directories.
 pub(super) struct TreeReporter {
-    pub peers: ShardPeers,
-    /// The client number in request ids. It is random for each process.
-    pub client: u64,
-}
-
-/// Creates request ids.
-struct RequestIds {
-    client: u64,
-    next: u64,
-}
-
-impl RequestIds {
-    fn next(&mut self) -> RequestId {
-        self.next += 1;
-        RequestId {
-            client: self.client,
-            sequence: self.next,
-        }
-    }
+    pub router: Arc<RequestRouter<ShardService>>,
+    pub node: Arc<Node>,
 }
 
 impl TreeReporter {
     pub async fn run(self, stop: CancellationToken) {
         let this = &self;
-        let (mut schedule, mut sequence) = (ReportSchedule::default(), 0);
+        let mut schedule = ReportSchedule::default();
         let (began, mut epochs) = (Instant::now(), BTreeMap::new());
         loop {
-            let changed = &self.peers.router.service.changed;
+            let changed = &self.router.service.changed;
             let idle = schedule.wait(began.elapsed());
             let wait = changed.wait().map_or(idle, |wait| wait.min(idle));
             tokio::select! {
@@ -100,12 +92,8 @@ impl TreeReporter {
                     .filter(|shard| before.get(shard) != epochs.get(shard)),
             );
             let due = schedule.due(changed, led, began.elapsed());
-            let numbered = due.into_iter().map(|shard| {
-                sequence += ROUND_MAX as u64 * 4; // more ids than a round needs
-                (shard, sequence)
-            });
-            let rounds = stream::iter(numbered.collect::<Vec<_>>())
-                .map(|(shard, first)| async move { (shard, this.round(shard, first).await) })
+            let rounds = stream::iter(due)
+                .map(|shard| async move { (shard, this.round(shard).await) })
                 .buffer_unordered(SHARDS_IN_FLIGHT);
             let mut rounds = std::pin::pin!(rounds);
             while let Some((shard, result)) = rounds.next().await {
@@ -116,33 +104,50 @@ impl TreeReporter {
 
     /// The shards that this server leads, each with its [`eggs_raft::Group::leader_epoch`].
     fn epochs(&self) -> BTreeMap<ShardId, (u64, u64)> {
-        let groups = self.peers.node.groups();
+        let groups = self.node.groups();
         let led = groups.filter_map(|group| Some((group.id().shard()?, group.leader_epoch()?)));
         led.collect()
     }
 
-    async fn round(&self, shard: ShardId, first: u64) -> RoundResult {
-        let Some(group) = self.peers.node.group(GroupId::of_shard(shard)) else {
+    /// Sends a change as a server. A shard that this server leads is called directly.
+    async fn send_change(&self, shard: ShardId, change: ShardChange) -> Option<ShardReply> {
+        let service = &self.router.service;
+        let id = service.cluster.next_request_id();
+        let group = self.node.group(GroupId::of_shard(shard));
+        if let Some(group) = group.filter(Group::is_leader) {
+            let call = RequestContext {
+                group,
+                shard,
+                fault: &service.fault,
+                origin: PeerRole::Server,
+                deadline: Instant::now() + ATTEMPT,
+            };
+            let answer = service.change_in_turn(&call, id.client, id, change).await;
+            return answer.ok();
+        }
+        let request = ShardRequest::change(id, change);
+        let call = GroupCall::to_shard(&ShardCall { shard, request }, ATTEMPT);
+        let answer = service.cluster.call_group(&call, Deadline::after(CALL));
+        answer.await.ok()
+    }
+
+    async fn round(&self, shard: ShardId) -> RoundResult {
+        let Some(group) = self.node.group(GroupId::of_shard(shard)) else {
             return RoundResult::Done;
         };
         let work = match group.read_local(|store| pending(shard, store, ROUND_MAX)) {
             Ok(work) => work,
             Err(fault) => {
-                drop(self.peers.router.service.fault.report(&fault));
+                drop(self.router.service.fault.report(&fault));
                 return RoundResult::Done;
             }
-        };
-        let mut ids = RequestIds {
-            client: self.client,
-            next: first,
         };
         let mut round = ReportRound::new(shard, work);
         let mut event = RoundEvent::Begun;
         loop {
             event = match round.next(event) {
                 RoundAction::Change(target, change) => {
-                    let answer = self.peers.change(target, (ids.next(), change)).await;
-                    RoundEvent::Changed(answer.ok())
+                    RoundEvent::Changed(self.send_change(target, change).await)
                 }
                 RoundAction::End(result) => return result,
             };
