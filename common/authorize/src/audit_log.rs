@@ -3,33 +3,19 @@
 //!
 //! The `uid` of a line is the one that the client asserts in the request of the current task.
 
-use std::collections::HashMap;
 use std::fmt::Display;
-use std::time::Duration;
+use std::time::Instant;
 
 use eggs_rpc::Peer;
-use eggs_trace::current_uid;
-use parking_lot::Mutex;
+use eggs_trace::{LogLimiter, current_uid};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
-/// Time in which an identity causes at most [`LINES_MAX`] lines.
-const WINDOW: Duration = Duration::from_secs(10);
-/// Most lines of one identity in [`WINDOW`].
-const LINES_MAX: u32 = 20;
-/// Most remembered identities. Beyond that, all of them start anew.
-const IDENTITIES_MAX: usize = 4096;
+/// Most lines of one identity in ten seconds.
+const LINES_MAX: u64 = 20;
 
 /// Writes the audit log of a process.
 #[derive(Debug, Default)]
-pub struct AuditLog(Mutex<HashMap<String, LoggedIdentity>>);
-
-#[derive(Debug)]
-struct LoggedIdentity {
-    since: Instant,
-    lines: u32,
-    suppressed: u64,
-}
+pub struct AuditLog(LogLimiter<String, LINES_MAX>);
 
 impl AuditLog {
     /// Logs a refused request of a restricted client.
@@ -37,7 +23,7 @@ impl AuditLog {
         let Some(identity) = &peer.identity else {
             return;
         };
-        let Some(suppressed) = self.admit(&identity.name, Instant::now()) else {
+        let Some(suppressed) = self.0.admit(identity.name.clone(), Instant::now()) else {
             return;
         };
         write(&json!({
@@ -73,28 +59,6 @@ impl AuditLog {
         change["uid"] = json!(current_uid());
         write(&change);
     }
-
-    /// Returns the number of suppressed lines before this one; `None` to suppress this one, too.
-    fn admit(&self, name: &str, now: Instant) -> Option<u64> {
-        let mut logged = self.0.lock();
-        if logged.len() >= IDENTITIES_MAX && !logged.contains_key(name) {
-            logged.clear();
-        }
-        let known = logged.entry(name.to_owned()).or_insert(LoggedIdentity {
-            since: now,
-            lines: 0,
-            suppressed: 0,
-        });
-        if now.duration_since(known.since) >= WINDOW {
-            (known.since, known.lines) = (now, 0);
-        }
-        if known.lines == LINES_MAX {
-            known.suppressed += 1;
-            return None;
-        }
-        known.lines += 1;
-        Some(std::mem::take(&mut known.suppressed))
-    }
 }
 
 fn write(line: &Value) {
@@ -109,9 +73,13 @@ mod tests {
     fn an_identity_causes_few_lines_and_the_next_one_counts_the_others() {
         let log = AuditLog::default();
         let now = Instant::now();
-        let written = (0..100).filter(|_| log.admit("a", now).is_some());
+        let written = (0..100).filter(|_| log.0.admit("a".into(), now).is_some());
         assert_eq!(written.count(), LINES_MAX as usize);
-        assert_eq!(log.admit("b", now), Some(0), "another identity");
-        assert_eq!(log.admit("a", now + WINDOW), Some(80));
+        assert_eq!(log.0.admit("b".into(), now), Some(0), "another identity");
+        assert_eq!(
+            log.0
+                .admit("a".into(), now + std::time::Duration::from_secs(10)),
+            Some(80)
+        );
     }
 }

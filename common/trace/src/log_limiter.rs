@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 
 const PERIOD: Duration = Duration::from_secs(10);
 /// Most sources to remember. One more resets all of them.
-const SOURCES_MAX: usize = 1024;
+const SOURCES_MAX: usize = 4096;
 
 #[derive(Debug)]
 struct LogPeriod {
