@@ -388,7 +388,7 @@ impl ChangeGenerator {
     }
 
     pub(super) fn name_change(&mut self, bench: &Bench) -> C {
-        let NewTransient { file, cookie } = self.file();
+        let open @ NewTransient { file, cookie } = self.file();
         let (dir, name) = (self.dir(), self.name());
         match self.below(13) {
             10..=11 => C::SetXattr(SetXattr {
@@ -411,20 +411,16 @@ impl ChangeGenerator {
                 });
                 let shown = self.below(3) as usize;
                 let content = LastContent::Proofs(certify.into_iter().take(shown).collect());
-                self.publish(NewTransient { file, cookie }, content, bench)
+                self.publish(open, content, bench)
             }
-            0..=1 => self.publish(
-                NewTransient { file, cookie },
-                LastContent::Proofs(Vec::new()),
-                bench,
-            ),
+            0..=1 => self.publish(open, LastContent::Proofs(Vec::new()), bench),
             2 if self.below(3) == 0 => C::Reserve(ReserveFiles {
                 dir,
                 count: self.below(5) as u8,
             }),
             2 if self.below(3) == 0 => {
                 let content = LastContent::Inline(self.content());
-                self.publish(NewTransient { file, cookie }, content, bench)
+                self.publish(open, content, bench)
             }
             2 if self.below(2) == 0 => C::ReserveName(ReserveName {
                 file,
