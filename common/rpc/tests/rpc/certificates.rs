@@ -195,7 +195,7 @@ fn unfit_secret_files_are_refused_with_the_reason() {
     fs::write(&path, &text[..text.len() - 50]).unwrap();
     check("damaged");
     fs::write(&path, "ab".repeat(32)).unwrap();
-    check("an earlier version");
+    check("no credential of EggsFS");
     fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
     check("run `chmod 600 ");
 }
