@@ -133,12 +133,10 @@ impl Client {
     }
 
     /// Lists files of a shard that have blocks on a disk. Also returns where the list goes on.
-    ///
-    /// # Errors
-    /// Only the [common errors](crate#errors). A retry is safe.
-    pub async fn files_on_service(
+    async fn files_on_service(
         &self,
-        (shard, service): (ShardId, BlockServiceId),
+        shard: ShardId,
+        service: BlockServiceId,
         after: Option<InodeId>,
         limit: u32,
     ) -> Result<(Vec<InodeId>, Option<InodeId>), ClientError> {
@@ -214,7 +212,7 @@ impl DamageSearch<'_> {
         for some in suspects.chunks(PARALLEL) {
             let mut asked = Vec::new();
             for service in some {
-                asked.push(client.files_on_service((shard, *service), after, limit));
+                asked.push(client.files_on_service(shard, *service, after, limit));
             }
             pages.extend(try_join_all(asked).await?);
         }
