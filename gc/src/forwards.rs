@@ -230,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_census_adds_each_missing_copy_once_whatever_its_memory() {
+    fn census_adds_each_missing_copy_once_under_any_memory_limit() {
         let layout = ExtentLayout::for_size(4096, Scheme { data: 1, parity: 2 }, 1 << 20);
         let forward = |start| ExtentForward {
             files: vec![InodeId::ROOT],

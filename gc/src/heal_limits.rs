@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_disk_delays_only_extents_on_it() {
+    fn busy_disk_delays_only_its_own_extents() {
         let slots = HealSlots::default();
         let take = |extent: &Extent| slots.acquire(extent, &[0]).now_or_never();
         let (busy, other) = (extent([1, 2, 3]), extent([1, 4, 5]));

@@ -72,7 +72,7 @@ fn collect(cluster: &TestCluster) {
 }
 
 #[test]
-fn blocks_of_abandoned_services_move_and_nothing_is_left_over() {
+fn repair_moves_all_blocks_off_abandoned_services() {
     let cluster = TestCluster::new();
     let subdirectory = cluster.mkdir(ROOT, "d", 77);
     let files: Vec<InodeId> = (0..20)
@@ -128,7 +128,7 @@ fn without_room_blocks_wait_and_the_shard_is_not_asked() {
 }
 
 #[test]
-fn a_shard_that_does_not_answer_keeps_nobody_else_waiting() {
+fn silent_shard_does_not_delay_other_shards() {
     let cluster = TestCluster::new();
     let subdirectory = cluster.mkdir(ROOT, "d", 77);
     let (here, there) = (cluster.write(ROOT, "f"), cluster.write(subdirectory, "g"));
@@ -144,7 +144,7 @@ fn a_shard_that_does_not_answer_keeps_nobody_else_waiting() {
 }
 
 #[test]
-fn a_scrub_finds_damaged_blocks_and_has_them_made_again() {
+fn scrub_finds_and_repairs_damaged_blocks() {
     let cluster = TestCluster::new();
     let files: Vec<InodeId> = (0..3)
         .map(|i| cluster.write(ROOT, &format!("f{i}")))
@@ -183,7 +183,7 @@ fn report(file: InodeId, block: &ExtentBlock) -> DamagedBlock {
 }
 
 #[test]
-fn what_readers_found_damaged_is_made_again() {
+fn reported_damage_is_repaired() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
     let before = cluster.blocks(file);
@@ -210,7 +210,7 @@ fn what_readers_found_damaged_is_made_again() {
 }
 
 #[test]
-fn a_report_that_is_not_true_changes_nothing() {
+fn false_report_has_no_effect() {
     let cluster = TestCluster::new();
     let (file, other) = (cluster.write(ROOT, "f"), cluster.write(ROOT, "g"));
     let (good, bad) = (cluster.blocks(file)[0], cluster.blocks(other)[0]);
@@ -236,7 +236,7 @@ fn a_report_that_is_not_true_changes_nothing() {
 }
 
 #[test]
-fn a_service_that_does_not_answer_keeps_no_report_from_being_heard() {
+fn silent_service_does_not_block_other_reports() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
     let blocks = cluster.blocks(file);
@@ -249,7 +249,7 @@ fn a_service_that_does_not_answer_keeps_no_report_from_being_heard() {
 }
 
 #[test]
-fn what_cannot_be_asked_is_no_damage_and_what_is_beyond_repair_is_said() {
+fn scrub_ignores_unreachable_blocks_and_reports_unrecoverable_ones() {
     let cluster = TestCluster::new();
     let file = cluster.write(ROOT, "f");
     let blocks = cluster.blocks(file);
@@ -281,7 +281,7 @@ fn what_cannot_be_asked_is_no_damage_and_what_is_beyond_repair_is_said() {
 }
 
 #[test]
-fn a_scrub_goes_on_where_the_last_process_stopped() {
+fn scrub_resumes_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let file = PositionFile::new(dir.path(), "scrub");
     assert_eq!(file.load::<ScrubPosition>(), ScrubPosition::default());

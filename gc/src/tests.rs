@@ -37,7 +37,7 @@ fn empty() -> Usage {
 }
 
 #[test]
-fn an_expired_transient_file_goes_with_its_blocks() {
+fn expired_transient_file_is_destroyed_with_its_blocks() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     let (_, _, placed) = cluster.begin(ROOT);
     let before = collect(&cluster, &mut memory);
@@ -56,7 +56,7 @@ fn an_expired_transient_file_goes_with_its_blocks() {
 
 /// Ages count in logged time, so a leader's fast clock makes no snapshot due.
 #[test]
-fn a_clock_that_is_ahead_takes_nothing_early() {
+fn fast_clock_causes_no_early_collection() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(60_000), None);
     cluster.create(ROOT, "a");
@@ -68,7 +68,7 @@ fn a_clock_that_is_ahead_takes_nothing_early() {
 }
 
 #[test]
-fn a_removed_tree_goes_when_its_time_has_come() {
+fn removed_tree_is_collected_after_its_retention() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(5_000), None);
     let outer = cluster.mkdir(ROOT, "outer", 7);
@@ -111,7 +111,7 @@ fn policies_are_inherited_and_overridden() {
 }
 
 #[test]
-fn a_policy_set_above_is_heeded_although_nothing_changed_below() {
+fn new_ancestor_policy_applies_to_unchanged_directories() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     let dir = cluster.mkdir(ROOT, "dir", 9);
     cluster.create(dir, "file");
@@ -122,7 +122,7 @@ fn a_policy_set_above_is_heeded_although_nothing_changed_below() {
 }
 
 #[test]
-fn a_file_that_lives_on_another_shard_is_doomed_there_first() {
+fn foreign_file_is_first_marked_on_its_own_shard() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(0), None);
     let far = cluster.mkdir(ROOT, "far", 20);
@@ -141,7 +141,7 @@ fn a_file_that_lives_on_another_shard_is_doomed_there_first() {
 }
 
 #[test]
-fn garbage_of_a_dead_service_waits_and_holds_nothing_up() {
+fn garbage_of_a_dead_service_waits_without_blocking_collection() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     let (_, _, placed) = cluster.begin(ROOT);
     let dead = placed[0].facts.service;
@@ -157,7 +157,7 @@ fn garbage_of_a_dead_service_waits_and_holds_nothing_up() {
 }
 
 #[test]
-fn a_lost_shard_is_caught_up_with() {
+fn collection_catches_up_after_a_shard_outage() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(0), None);
     let dir = cluster.mkdir(ROOT, "dir", 30);
@@ -174,7 +174,7 @@ fn a_lost_shard_is_caught_up_with() {
 }
 
 #[test]
-fn without_its_policy_nothing_of_a_directory_is_collected() {
+fn directory_with_an_unknown_policy_is_not_collected() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(0), None);
     let dir = cluster.mkdir(ROOT, "dir", 30);
@@ -247,7 +247,7 @@ fn a_directory_that_is_still_full_waits_without_writing_to_any_log() {
 }
 
 #[test]
-fn many_files_go_in_few_passes() {
+fn many_files_are_collected_in_few_passes() {
     let (cluster, mut memory) = (TestCluster::new(), PassMemory::default());
     cluster.keep(ROOT, Some(0), None);
     for number in 0..1500 {
@@ -298,7 +298,7 @@ fn comes_back_or_goes(begin: impl Fn(&TestCluster) -> Removed) {
 }
 
 #[test]
-fn a_file_that_comes_back_is_not_collected() {
+fn undeleted_file_is_not_collected() {
     comes_back_or_goes(|cluster| {
         cluster.write(ROOT, "f");
         cluster.unlink(ROOT, "f");
@@ -307,7 +307,7 @@ fn a_file_that_comes_back_is_not_collected() {
 }
 
 #[test]
-fn a_file_of_another_shard_that_comes_back_is_not_collected() {
+fn undeleted_foreign_file_is_not_collected() {
     comes_back_or_goes(|cluster| {
         let dir = cluster.mkdir(ROOT, "d", 9);
         let file = cluster.write(ROOT, "f");
@@ -319,7 +319,7 @@ fn a_file_of_another_shard_that_comes_back_is_not_collected() {
 }
 
 #[test]
-fn a_directory_that_comes_back_is_not_collected() {
+fn undeleted_directory_is_not_collected() {
     let mut kept = [0, 0];
     for first in 0..2000 {
         let pause = first % 4; // requests between two steps

@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_codec_is_made_once_and_bad_schemes_are_not_kept() {
+    fn shared_codec_is_cached_except_for_bad_schemes() {
         let scheme = Scheme { data: 3, parity: 2 };
         let (one, other) = (Codec::shared(scheme), Codec::shared(scheme));
         assert!(Arc::ptr_eq(&one.unwrap(), &other.unwrap()));

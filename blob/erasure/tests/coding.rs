@@ -51,7 +51,7 @@ fn pick<'a>(stripe: &'a [Vec<u8>], cells: &[usize]) -> Vec<(usize, &'a [u8])> {
 }
 
 #[test]
-fn the_matrix_is_that_of_the_documentation_for_every_scheme() {
+fn parity_matrix_matches_the_documentation() {
     let field = Field::new();
     for data in 1..=16 {
         for parity in 0..=16 {
@@ -91,7 +91,7 @@ fn coefficients_and_parity_are_pinned() {
 }
 
 #[test]
-fn parity_is_what_the_library_makes_of_it() {
+fn parity_matches_the_library() {
     for (data, parity) in [(1, 1), (2, 1), (4, 2), (6, 3), (10, 4), (16, 4), (16, 16)] {
         let data_cells = cells(data, 10_000);
         let ours = codec(data, parity).encode(&slices(&data_cells)).unwrap();
@@ -103,7 +103,7 @@ fn parity_is_what_the_library_makes_of_it() {
 }
 
 #[test]
-fn one_data_cell_means_copies() {
+fn encoding_one_data_cell_yields_copies() {
     let data = cells(1, 5000);
     let codec = codec(1, 3);
     assert_eq!(
@@ -176,7 +176,7 @@ fn wrong_input_is_refused() {
 }
 
 #[test]
-fn nothing_is_coded_into_nothing() {
+fn empty_cells_encode_to_empty_parity() {
     let codec = codec(3, 2);
     assert_eq!(
         codec.encode(&[&[], &[], &[]]).unwrap(),
@@ -209,7 +209,7 @@ fn stripe() -> impl Strategy<Value = (usize, usize, Vec<Vec<u8>>, Vec<usize>)> {
 
 proptest! {
     #[test]
-    fn any_cells_give_back_the_stripe_and_any_range_of_it(
+    fn reconstruct_restores_any_range_from_any_sufficient_cells(
         (data, parity, data_cells, have) in stripe(),
         from in any::<Index>(),
         wanted in prop::collection::vec(any::<Index>(), 0..5),

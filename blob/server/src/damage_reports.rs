@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_was_found_damaged_is_remembered_until_it_is_erased() {
+    fn only_confirmed_damage_is_listed_until_erased() {
         let (damage, now) = (DamageReports::default(), Instant::now());
         let (bad, good) = (look(&damage, 1, now), look(&damage, 2, now));
         assert_eq!(damage.all(now), []);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_is_looked_at_once_however_many_report_it() {
+    fn duplicate_reports_cause_one_check() {
         let (damage, now) = (DamageReports::default(), Instant::now());
         let receive = |block, now| damage.receive(BlockId(block), owner(0), now);
         let checking = look(&damage, 1, now);
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_that_lies_about_the_place_does_not_hide_the_true_one() {
+    fn false_report_does_not_hide_the_true_owner() {
         let (damage, now) = (DamageReports::default(), Instant::now());
         let checking = look(&damage, 1, now);
         assert!(matches!(
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_is_bounded() {
+    fn damage_table_is_bounded() {
         let (damage, now) = (DamageReports::default(), Instant::now());
         let mut checking: Vec<_> = (0..CHECKS_MAX as u64)
             .map(|block| look(&damage, block, now))

@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_kind_that_does_not_move_takes_nothing_and_the_others_go_on() {
+    fn stuck_queue_refuses_jobs_while_other_queues_run() {
         let pool = DiskThreads::new("test".to_owned(), 16);
         let (release, gate) = mpsc::channel::<()>();
         let gate = Arc::new(Mutex::new(gate));

@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn disks_are_known_by_their_places_until_others_take_them() {
+    fn disk_is_remembered_by_path_until_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let (one, other) = (Path::new("/disks/one"), Path::new("/disks/other"));
         let services = [1, 2, 3].map(BlockServiceId);

@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn percentiles_are_of_the_last_minute() {
+    fn percentiles_cover_the_last_minute() {
         let since = Instant::now();
         let at = |slot: u32| since + SLOT * slot;
         let mut window = LatencyWindow::new(since);

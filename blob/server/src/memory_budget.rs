@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn one_disk_leaves_half_for_the_others_and_gives_back_what_it_had() {
+    fn one_disk_reserves_at_most_half_and_releases_on_drop() {
         let shares = MemoryBudget::new(1000);
         let slow = greedy(&shares, SLOW);
         assert_eq!(slow.len(), 500);
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_asks_for_everything_gets_it_when_nobody_else_has_any() {
+    fn full_reservation_succeeds_when_the_budget_is_unused() {
         let shares = MemoryBudget::new(1000);
         assert!(shares.try_take(SLOW, 1001).is_err());
         let all = shares.try_take(SLOW, 1000).unwrap();
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_waits_gets_what_is_given_back_and_few_wait() {
+    async fn released_memory_wakes_a_bounded_queue_of_waiters() {
         let shares = MemoryBudget::new(100);
         let first = shares.take(SLOW, 50).await.unwrap();
         let mut waiting = Vec::new();

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn errors_of_the_medium_are_told_from_those_of_the_process() {
+    fn medium_errors_are_distinguished_from_process_errors() {
         let is = |code| is_medium_error(&io::Error::from_raw_os_error(code));
         assert!(is(5) && is(61) && is(74) && is(117));
         assert!(!is(24) && !is(12) && !is(13) && !is(2) && !is(30));

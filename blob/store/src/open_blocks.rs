@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_stays_open_and_few_files_are() {
+    fn file_cache_is_bounded_and_keeps_used_files_open() {
         let open = OpenBlocks::default();
         open.keep(BlockId(0), file());
         for block in 1..10 * GENERATION_MAX as u64 {

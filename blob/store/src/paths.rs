@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_come_back_and_others_are_ignored() {
+    fn file_names_round_trip_and_foreign_names_are_ignored() {
         let paths = DiskPaths::new(Path::new("/d"));
         let block = BlockId(0x1234_5678_9abc_def0);
         let name = |path: PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();

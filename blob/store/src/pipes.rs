@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_are_few_and_only_empty_ones_are_used_again() {
+    fn pool_is_bounded_and_reuses_only_empty_pipes() {
         let pipes = PipePool::default();
         let all = pipes.take(PIPES_MAX * PIPE_BYTES).unwrap();
         assert_eq!(all.len(), PIPES_MAX);

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_while_it_runs_waits_for_the_next_one_and_that_serves_all_of_them() {
+    fn callers_during_a_sync_all_wait_for_the_next_sync() {
         let shared = SharedSync::default();
         let (go_on, paused) = mpsc::channel::<()>();
         let syncs = AtomicU32::new(0);
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn everybody_returns_and_a_failure_is_final() {
+    fn sync_releases_all_callers_and_failure_is_permanent() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("d");
         std::fs::create_dir(&path).unwrap();

@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_the_same_whichever_way() {
+    fn direct_and_buffered_writes_produce_the_same_file() {
         let dir = tempfile::tempdir().unwrap();
         for (count, shift) in [(1, 0), (64, 0), (64, 512), (64, 1), (300, 0)] {
             let (memory, from) = pages(count, shift);
@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn only_large_whole_pages_go_past_the_cache() {
+    fn only_large_whole_pages_use_direct_io() {
         let (memory, from) = pages(8, 0);
         let mode = |from: usize, len: usize| {
             WriteMode::of(&memory[from..from + len], 4 * PAGE_BYTES as u64)

@@ -87,7 +87,7 @@ mod tests {
     use crate::SurvivalRate;
 
     #[test]
-    fn names_survive_if_they_were_synced_and_may_otherwise() {
+    fn crash_keeps_synced_names_and_may_lose_others() {
         let (a, b) = (OsStr::new("a"), OsStr::new("b"));
         let mut names = DirectoryNames::default();
         names.set(a, Some(1));

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_survives_and_the_rest_may() {
+    fn crash_keeps_synced_bytes_and_may_lose_others() {
         let mut content = FileContent::default();
         content.write(0, &[1; 1000]).unwrap();
         content.sync();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_a_largest_size() {
+    fn file_size_is_limited() {
         let mut content = FileContent::default();
         assert_eq!(content.write(FILE_BYTES_MAX, &[1]), Err(Errno::FBIG));
         assert_eq!(content.set_len(u64::MAX), Err(Errno::FBIG));

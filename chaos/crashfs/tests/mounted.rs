@@ -28,7 +28,7 @@ fn read(dir: &Path, name: &str) -> Option<Vec<u8>> {
 }
 
 #[test]
-fn power_is_cut_at_every_boundary_and_what_was_synced_is_there() {
+fn power_cut_at_every_boundary_keeps_synced_data() {
     let dir = tempfile::tempdir().unwrap();
     let mut changes = 0;
     loop {
@@ -73,7 +73,7 @@ fn power_is_cut_at_every_boundary_and_what_was_synced_is_there() {
 }
 
 #[test]
-fn it_is_a_file_system() {
+fn mount_supports_ordinary_file_operations() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mount) = mounted(CrashTree::default(), PowerBudget::endless(), dir.path()) else {
         return;

@@ -38,7 +38,7 @@ fn every_input_of_the_corpus_is_harmless() {
 
 /// Changes one byte at a time, like the first steps of the fuzzer.
 #[test]
-fn so_are_its_neighbours() {
+fn mutated_corpus_inputs_are_harmless() {
     for (family, run) in FAMILIES {
         for input in inputs(family) {
             let stride = input.len() / 12 + 1;

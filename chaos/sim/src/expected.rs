@@ -499,7 +499,7 @@ mod tests {
     }
 
     #[test]
-    fn races_are_expected_and_nothing_twice() {
+    fn expected_states_are_unique_and_include_all_races() {
         let all: BTreeSet<&str> = EXPECTED.iter().copied().collect();
         assert_eq!(all.len(), EXPECTED.len());
         assert!(RACES.iter().all(|(_, state)| all.contains(state)));

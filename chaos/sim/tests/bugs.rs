@@ -131,7 +131,7 @@ bugs! {
 }
 
 #[test]
-fn every_bug_is_hunted() {
+fn every_planted_bug_has_a_test() {
     let listed: BTreeSet<Bug> = LISTED.iter().copied().collect();
     assert_eq!(listed, Bug::ALL.iter().copied().collect());
 }
@@ -152,7 +152,7 @@ fn the_determinism_suite_sees_impurity() {
 
 /// What is left of a failing run still fails, and is short enough to be read.
 #[test]
-fn a_failure_becomes_small() {
+fn failing_run_is_shrunk() {
     plant(Some(Bug::DetachIgnoresEntries));
     let whole = Config::new(1, 120);
     let mut runs = 0;
@@ -170,7 +170,7 @@ fn a_failure_becomes_small() {
 }
 
 #[test]
-fn without_a_bug_nothing_is_seen() {
+fn run_without_a_planted_bug_passes() {
     plant(None);
     let report = run(&Config::new(1, 60));
     assert_eq!(report.wrong, None);

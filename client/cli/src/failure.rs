@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sentence_says_what_happened_to_what_and_what_to_do() {
+    fn error_message_names_cause_object_and_remedy() {
         let error = ClientError::Refused(Refusal::NotEmpty);
         let (exit, sentence) = said(VerbFailure::remote("remove", "/a", &error));
         assert_eq!(exit, ExitStatus::Failed);

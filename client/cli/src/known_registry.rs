@@ -80,7 +80,7 @@ mod tests {
     use eggs_proto::{NodeId, NodeInfo, Time};
 
     #[test]
-    fn what_the_map_says_comes_back_and_nonsense_is_skipped() {
+    fn saved_addresses_round_trip_and_garbage_is_skipped() {
         let dir = tempfile::tempdir().unwrap();
         let path = Some(dir.path().join("a.registry"));
         let known = KnownRegistry { path };

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn of_many_steps_the_longest_are_shown() {
+    fn long_trace_shows_only_the_slowest_steps() {
         let step = |number: u32| {
             step(
                 0,

@@ -14,7 +14,7 @@ fn parse(line: &[&str]) -> Result<CommandLine, clap::Error> {
 }
 
 #[test]
-fn the_definition_is_sound() {
+fn clap_definition_is_valid() {
     CommandLine::command().debug_assert();
 }
 
@@ -88,7 +88,7 @@ fn older_spellings_parse() {
 }
 
 #[test]
-fn every_verb_takes_json_and_nonsense_is_a_usage_error() {
+fn every_verb_takes_json_and_bad_arguments_are_usage_errors() {
     assert!(parse(&["ls", "-l", "/", "--json"]).unwrap().options.json);
     assert!(
         parse(&["policy", "get", "/", "--json"])

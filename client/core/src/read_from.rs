@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read() {
+    fn option_names_parse() {
         for each in [ReadFrom::Leader, ReadFrom::Any] {
             assert_eq!(each.to_string().parse(), Ok(each));
         }

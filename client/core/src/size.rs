@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sizes_come_back() {
+    fn sizes_round_trip() {
         for (text, bytes) in [
             ("0", 0),
             ("4096", 4096),

@@ -185,7 +185,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_before_and_after_the_epoch_come_back() {
+    fn times_before_and_after_the_epoch_round_trip() {
         for nanos in [0, 1, -1, 1_700_000_000_123_456_789, -5_000_000_000] {
             assert_eq!(file_time(system_time(FileTime(nanos))), FileTime(nanos));
         }

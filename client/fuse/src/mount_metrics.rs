@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn all_is_counted_once_the_metrics_are_there() {
+    fn events_are_counted_after_registration() {
         add_to(|all| &all.failures, 1);
         let metrics = Metrics::new("test");
         register(&metrics);

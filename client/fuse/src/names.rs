@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn forgetting_all_nodes_leaves_nothing() {
+    fn forgetting_all_nodes_empties_the_table() {
         let (mut names, first) = (NameTable::default(), file(1, 200));
         let second =
             SeenAttributes::open(further_node(first.attributes.inode, 1), first.attributes);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rename_moves_the_name_and_takes_that_of_the_loser() {
+    fn rename_moves_the_name_and_unnames_the_replaced_inode() {
         let (mut names, winner, loser) = (NameTable::default(), file(1, 1), file(2, 1));
         names.looked_up(place("a"), &winner);
         names.looked_up(place("b"), &loser);

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_came_later_waits_and_nothing_stays_behind() {
+    async fn barrier_blocks_later_requests_and_cleans_up_on_drop() {
         let file = InodeId::new(InodeKind::File, ShardId(0), 1);
         let gates = PublishBarrier::default();
         let gate = gates.close([InodeId::ROOT, file]);

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_end_names_with_nul_and_hide_what_is_trusted() {
+    fn list_terminates_names_with_nul_and_hides_trusted_names() {
         let names = ["trusted.t", "user.a", "user.b"].map(name);
         assert_eq!(list(names.iter(), 0), b"trusted.t\0user.a\0user.b\0");
         assert_eq!(list(names.iter(), 5), b"user.a\0user.b\0");

@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_appears_once_whatever_happens_between_the_reads() {
+    fn version_is_listed_once_despite_concurrent_changes() {
         let versions = |last| {
             (1..=last)
                 .map(|at| old(at, SnapshotKind::Version))
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_discarded_or_lost_its_key_before_versioning_is_hidden() {
+    fn history_hides_discarded_versions_and_those_before_versioning() {
         let all = vec![
             old(1, SnapshotKind::Version),
             old(2, SnapshotKind::Version),

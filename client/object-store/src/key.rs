@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_has_a_name_and_the_directories_before_it() {
+    fn key_splits_into_directories_and_name() {
         let key = ObjectKey::new("a/b c/d").unwrap();
         let name = |text: &str| Name::new(text).unwrap();
         assert_eq!(key.directories(), [name("a"), name("b c")]);

@@ -257,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn properties_come_back() {
+    fn properties_round_trip() {
         let mut attributes: Attributes = NAMED
             .iter()
             .map(|(attribute, name)| (attribute.clone(), *name))
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_place_is_refused() {
+    fn unstorable_properties_are_refused() {
         let named = |name: String| Attribute::Metadata(name.into());
         let many = (0..200).map(|at| named(at.to_string())).collect();
         for all in [

@@ -67,7 +67,7 @@ macro_rules! arrow_helpers {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn datafusion() -> Result<()> {
+async fn datafusion_works_on_the_store() -> Result<()> {
     use datafusion::{arrow, prelude::SessionContext};
     arrow_helpers!(has_every_row_once);
     let run = async |store: Arc<EggsStore>, query: &str| {
@@ -92,7 +92,7 @@ async fn datafusion() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn delta_lake() -> Result<()> {
+async fn delta_lake_works_on_the_store() -> Result<()> {
     use deltalake_core::parquet::arrow::arrow_reader::ParquetRecordBatchReader;
     use deltalake_core::writer::{DeltaWriter as _, RecordBatchWriter};
     use deltalake_core::{DataType, DeltaTable, arrow, logstore::default_logstore};
@@ -161,7 +161,7 @@ impl lance_io::object_store::ObjectStoreProvider for LanceProvider {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lance() -> Result<()> {
+async fn lance_works_on_the_store() -> Result<()> {
     use datafusion::arrow;
     use lance::dataset::{InsertBuilder, WriteMode, WriteParams};
     use lance_table::io::commit::ConditionalPutCommitHandler;

@@ -81,7 +81,7 @@ fn unlock_and_conversion_split_a_lock() {
 }
 
 #[test]
-fn cut_bytes_come_back_as_zeros() {
+fn truncated_bytes_read_as_zeros() {
     use ByteSource::{Base, Hole, Written};
     let mut changes = ChangedBytes::default();
     changes.write(10..20);
@@ -135,7 +135,7 @@ fn policy_fixes_stored_bytes() {
 }
 
 #[test]
-fn empty_replacement_ignores_what_another_host_writes() {
+fn empty_replacement_ignores_writes_of_another_host() {
     let mut file = truncated(0);
     run_steps(
         &mut file,
@@ -147,7 +147,7 @@ fn empty_replacement_ignores_what_another_host_writes() {
 }
 
 #[test]
-fn second_truncation_removes_what_another_host_has_written() {
+fn second_truncation_removes_writes_of_another_host() {
     let mut file = truncated(0);
     file.replaces(sized(50));
     file.replace();

@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_wait_doubles_up_to_its_limit_and_starts_anew_after_a_good_run() {
+    fn delay_doubles_to_its_limit_and_resets_after_a_good_run() {
         let mut backoff = RestartBackoff::default();
         let mut now = 0;
         let mut waits = Vec::new();

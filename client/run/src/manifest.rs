@@ -134,7 +134,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_cluster_remembers_that_it_was_founded() {
+    fn manifest_records_the_founding() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("label.json");
         founded(&path).unwrap();

@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_root_is_mounted_and_blanks_come_back() {
+    fn root_is_mounted_and_escaped_blanks_are_decoded() {
         assert!(is_mounted(Path::new("/")));
         assert!(!is_mounted(Path::new("/not a mount")));
         assert_eq!(unescape("/a\\040b\\011c"), "/a b\tc");

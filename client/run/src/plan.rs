@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_cluster_without_a_mount() {
+    fn small_cluster_is_planned_without_a_mount() {
         let shape = ClusterShape {
             meta_replicas: 1,
             failure_domains: 2,

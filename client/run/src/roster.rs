@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn places_of_the_registry_pass_on() {
+    fn replacement_takes_over_a_registry_place() {
         let mut roster = ProcessRoster::default();
         let shape = ClusterShape::default();
         assert_eq!(roster.take_place("shuckle1", shape), "shuckle3");

@@ -284,7 +284,7 @@ mod tests {
     use super::reason;
 
     #[test]
-    fn the_reason_of_an_end_is_the_last_line_or_the_error_before_it() {
+    fn exit_reason_is_the_last_line_or_the_preceding_error() {
         let usage =
             "error: invalid value 'x' for '--slow-ms'\n\nFor more information, try '--help'.\n";
         assert_eq!(reason(usage), "error: invalid value 'x' for '--slow-ms'");

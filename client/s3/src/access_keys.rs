@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_only_reads_changes_nothing_and_no_key_reads_only_what_is_public() {
+    fn read_only_key_cannot_write_and_anonymous_reads_only_public_buckets() {
         let file = AccessFile {
             key: vec![entry("r", "", true), entry("w", "", false)],
             public_buckets: vec!["open".to_owned()],
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_that_make_no_sense_are_refused() {
+    fn invalid_key_lists_are_refused() {
         let refused = |key| {
             let public_buckets = Vec::new();
             AccessKeys::new(AccessFile {

@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn checksums_of_parts_give_that_of_the_whole() {
+    fn part_checksums_combine_to_the_object_checksum() {
         for kind in KINDS {
             let parts = ["a first part", "", "tail"].map(|part| PartSummary {
                 size: part.len() as u64,

@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_presigned_url_takes_only_the_headers_that_it_names() {
+    fn presigned_url_permits_only_signed_headers() {
         let header = ("x-amz-meta-a".parse().unwrap(), "1".parse().unwrap());
         let headers = HeaderMap::from_iter([header]);
         let is_taken = |rest| {
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_in_the_headers_takes_only_the_headers_that_it_names() {
+    fn header_signature_permits_only_signed_headers() {
         let is_taken = |list| {
             let signature =
                 format!("AWS4-HMAC-SHA256 Credential=c, SignedHeaders={list}, Signature=s");

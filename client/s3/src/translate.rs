@@ -217,7 +217,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn headers_come_back_without_what_was_for_the_way() {
+    fn headers_round_trip_without_aws_chunked() {
         let headers = ObjectHeaders {
             content_encoding: Some("aws-chunked, gzip".to_owned()),
             content_type: Some("text/plain".to_owned()),

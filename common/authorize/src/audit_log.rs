@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_causes_few_lines_and_the_next_one_counts_the_others() {
+    fn log_is_rate_limited_per_client_and_counts_suppressed_lines() {
         let log = AuditLog::default();
         let now = Instant::now();
         let written = (0..100).filter(|_| log.0.admit("a".into(), now).is_some());

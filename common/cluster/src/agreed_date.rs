@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn a_minority_says_nothing() {
+    fn minority_yields_no_date() {
         assert_eq!(agreed(3, 100, &[102]), None);
         assert_eq!(agreed(5, 100, &[102, 102]), None);
         assert_eq!(agreed(3, 100, &[]), None);

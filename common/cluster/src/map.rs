@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_one_fetches() {
+    async fn only_one_caller_refreshes_the_map() {
         let cache = cache();
         assert!(!cache.claim(RefreshReason::MapWrong), "just started");
         tokio::time::sleep(Duration::from_millis(MAP_MS_MIN + 20)).await;

@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn from_wherever_somebody_stopped_it_ends_and_never_with_fewer_or_more() {
+    fn move_finishes_from_any_interrupted_state_with_the_same_voter_count() {
         let starts: [(&[u32], &[u32]); 7] = [
             (&[0, 1, 2], &[]),
             (&[0, 1, 2], &[3]),

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_names_itself_is_not_believed() {
+    fn leader_hint_to_the_same_replica_is_ignored() {
         let me = shard(0).node;
         let error = CallError::NotLeader { leader: me };
         assert_eq!(after_call_error(&error, me), NextAttempt::Elsewhere);

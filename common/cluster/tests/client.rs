@@ -205,7 +205,7 @@ async fn a_map_of_several_pages_arrives_whole() {
 
 /// Heartbeats advance the time of the map, but not its epoch.
 #[tokio::test]
-async fn a_known_map_gets_its_current_time_only_if_it_is_reloaded() {
+async fn only_reload_updates_the_time_of_a_known_map() {
     let registry = client(vec![serve(&Fake::new(Behaviour::Serve))]);
     registry.refresh(LONG).await.unwrap();
     registry.refresh(LONG).await.unwrap();

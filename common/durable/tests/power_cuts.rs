@@ -48,7 +48,7 @@ fn write(dir: &Path, content: &[u8]) -> std::io::Result<()> {
 }
 
 #[test]
-fn a_file_is_the_old_one_or_the_new_one_and_the_new_one_once_it_was_written() {
+fn replace_is_atomic_and_durable() {
     let (old, new) = ([1; 9_000], [2; 20_000]);
     let Some((tree, true)) = until_the_cut(&CrashTree::default(), u64::MAX, |dir| write(dir, &old))
     else {
@@ -70,7 +70,7 @@ fn a_file_is_the_old_one_or_the_new_one_and_the_new_one_once_it_was_written() {
 }
 
 #[test]
-fn directories_are_there_once_they_were_made_also_by_somebody_who_was_interrupted() {
+fn created_directories_are_durable_even_after_an_interrupted_attempt() {
     let place = Path::new("a/b/c");
     for changes in 0.. {
         let made = until_the_cut(&CrashTree::default(), changes, |dir| {
@@ -93,7 +93,7 @@ fn directories_are_there_once_they_were_made_also_by_somebody_who_was_interrupte
 }
 
 #[test]
-fn a_file_has_the_permissions_it_was_given_whatever_was_there() {
+fn replace_sets_permissions_regardless_of_the_old_file() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["file", "file.new"] {
         fs::write(dir.path().join(name), "readable by everybody").unwrap();

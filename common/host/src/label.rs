@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn the_files_are_those_of_format_1() {
+    fn label_format_is_pinned() {
         let dir = tempfile::tempdir().unwrap();
         let labels = [
             (
@@ -510,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn somebody_elses_directory_is_left_alone() {
+    fn foreign_directory_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let [_, shard] = directories(dir.path());
         fs::create_dir(&shard.path).unwrap();

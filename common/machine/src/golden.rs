@@ -58,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_state_comes_back() {
+    fn state_dump_round_trips() {
         let mut store = MemoryStore::default();
         store.put(Table(16), b"", b"\x00\xff");
         store.put(Table(17), b"key", b"");

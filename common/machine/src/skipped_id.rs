@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_restores_of_one_backup_share_no_ids_whatever_the_clock_says() {
+    fn two_restores_of_one_backup_share_no_ids_under_any_clock() {
         let today = ORIGIN.plus_ms(1 << 36);
         let restored = skipped_id(5, IdSpace::Narrow, today) + 1000;
         for next in [0, 5, restored] {

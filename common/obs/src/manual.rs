@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_left_out_is_listed_with_its_default() {
+    fn optional_settings_are_listed_with_defaults() {
         let command = Command::new("x")
             .arg(Arg::new("id").long("id").required(true))
             .arg(

@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_counted_is_shown() {
+    fn counted_values_are_exported() {
         let metrics = Metrics::new("test");
         let table = Table::register(&metrics);
         table.counter.inc_by(3);
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "_total")]
-    fn a_gauge_does_not() {
+    fn gauge_name_must_not_end_with_total() {
         Metrics::new("test").register::<Gauge>("eggs_test_things_total", "Things");
     }
 

@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn awkward_program_names_do_not_confuse() {
+    fn stat_parses_despite_awkward_program_names() {
         let stat = "7 (a) b) S 1 2 3 4 5 6 7 8 9 10 250 50 0 0 20 0 12 0 99 1 2";
         let status = "Name:\ta\nVmRSS:\t    8 kB\nThreads:\t12\n";
         let expected = ProcessUsage {
@@ -126,13 +126,13 @@ mod tests {
     }
 
     #[test]
-    fn this_process_uses_something() {
+    fn own_usage_is_nonzero() {
         let usage = ProcessUsage::read().unwrap();
         assert!(usage.resident_bytes > 0 && usage.threads > 0 && usage.open_files > 0);
     }
 
     #[test]
-    fn names_are_the_usual_ones() {
+    fn process_metrics_have_standard_names() {
         let text = crate::Metrics::new("test").encode();
         for name in [
             "process_start_time_seconds ",

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_is_said_once() {
+    fn error_chain_prints_each_cause_once() {
         let error = anyhow!("full").context("write: full").context("start");
         assert_eq!(sentence(&error), "start: write: full");
     }

@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn buckets_follow_each_other_and_hold_what_they_say() {
+    fn buckets_are_contiguous_and_match_their_bounds() {
         let mut last = 0;
         for micros in (1..40_000_000).step_by(997) {
             let at = latency_bucket(micros);

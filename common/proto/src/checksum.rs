@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_sum_up_like_the_whole() {
+    fn incremental_checksum_equals_whole_checksum() {
         let bytes: Vec<u8> = (0..10_000u32).map(|i| (i / 3) as u8).collect();
         for part in [1, 31, 32, 4096, 9_999, 10_000] {
             let mut sum = BlockSum::default();
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_sum_up_together_as_one_by_one() {
+    fn batched_page_checksums_equal_single_ones() {
         let bytes: Vec<u8> = (0..40 * PAGE_BYTES as u32).map(|i| (i / 7) as u8).collect();
         for (first, pages) in [(0, 40), (5, 1), (7, 8), (3, 9), (1000, 26), (0, 0)] {
             let bytes = &bytes[..pages * PAGE_BYTES];

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_layout_fits_what_it_was_made_for() {
+    fn layout_fits_its_requested_size() {
         for (data, parity) in [(1, 4), (4, 4), (10, 4), (16, 16)] {
             let scheme = Scheme { data, parity };
             for size in [

@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn comes_back() {
+    fn header_round_trips() {
         assert_eq!(Header::decode(&header().encode()), Ok(header()));
     }
 
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_has_room_for_the_id_that_it_announces() {
+    fn request_has_room_for_its_announced_id() {
         let short = Header {
             trace: TraceField::Id,
             body_bytes: 11,

@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn digests_tell_rows_apart_that_look_alike() {
+    fn digests_distinguish_similar_rows() {
         let digest = |rows: &[(u8, &[u8], &[u8])]| {
             let mut digester = Digester::default();
             rows.iter().for_each(|(t, k, v)| digester.add(*t, k, v));

@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_come_back() {
+    fn inode_parts_round_trip() {
         for kind in [InodeKind::Directory, InodeKind::File, InodeKind::Symlink] {
             let id = InodeId::new(kind, ShardId(0xa7), 0x123_4567_89ab);
             assert_eq!(

@@ -141,7 +141,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(128))]
         #[test]
-        fn groups_of_any_length_sum_up_like_page_after_page(
+        fn group_checksums_equal_single_page_checksums(
             count in 0..=GROUP_PAGES,
             bytes in prop::collection::vec(any::<u8>(), 1..3 * PAGE_BYTES),
             seeds in prop::collection::vec(any::<u64>(), GROUP_PAGES),

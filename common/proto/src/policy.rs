@@ -413,7 +413,7 @@ mod tests {
 
     /// Shows how files are stored by default. Read it before you change the defaults.
     #[test]
-    fn what_a_file_gets_by_default() {
+    fn default_policy_plans_extents_by_size() {
         let policies = PolicySet::default();
         let sizes = [
             ("1 KB", 1_000),

@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_quota_accepts_what_adds_nothing() {
+    fn full_quota_accepts_a_zero_charge() {
         let quota = used(Some(50), Some(10));
         let charge = |bytes, files| QuotaCharge {
             bytes,

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_come_back_and_the_body_follows() {
+    fn steps_round_trip_before_the_body() {
         let steps = [step(0, "commit"), step(1, "log"), step(0, "sign")];
         let mut answer = encode_steps(&steps);
         let length = answer.len();
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_sent_keeps_the_limits() {
+    fn encoded_steps_respect_the_limits() {
         let long = step(0, &"\u{1b}[2J\u{fc}".repeat(TRACE_TEXT_BYTES_MAX));
         let (steps, length) = take_steps(&encode_steps(&vec![long; 2 * TRACE_STEPS_MAX])).unwrap();
         assert_eq!(steps.len(), TRACE_STEPS_MAX);

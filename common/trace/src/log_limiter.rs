@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_period_has_a_limit_and_the_next_one_tells_what_is_missing() {
+    fn budget_limits_each_period_and_reports_suppressed_lines() {
         let budget = LogLimiter::<(), 2>::default();
         let now = Instant::now();
         let admitted = [(); 5].map(|()| budget.admit((), now));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn one_line_per_peer_and_interval() {
+    fn limiter_admits_one_line_per_peer_and_interval() {
         let log = LogLimiter::<IpAddr, 1>::default();
         let (one, other) = ([127, 0, 0, 1].into(), [127, 0, 0, 2].into());
         let now = Instant::now();
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn peer_table_is_bounded() {
         let log = LogLimiter::<IpAddr, 1>::default();
         let now = Instant::now();
         for peer in 0..5000u32 {

@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_of_an_extent_come_together_and_not_again_for_a_while() {
+    fn reports_are_grouped_by_extent_and_rate_limited() {
         let mut attempts = RecentAttempts::default();
         let reported = [block(1, 0), block(2, 4096), block(3, 0)];
         let first = attempts.due(&reported, Duration::ZERO);

@@ -63,7 +63,7 @@ mod tests {
     };
 
     #[test]
-    fn the_pace_follows_the_work() {
+    fn pause_adapts_to_the_work() {
         let pause = |facts| PACE.pause(&facts).as_millis();
         assert_eq!(pause(IDLE), 10_000);
         let changed = PassFacts {
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn deadlines_are_kept_but_not_at_any_price() {
+    fn deadlines_shorten_the_pause_down_to_a_minimum() {
         let pause = |took, due_in_ms| {
             let took = Duration::from_millis(took);
             PACE.pause(&PassFacts {

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn either_bound_lets_go() {
+    fn either_bound_expires_a_version() {
         let snapshots = [
             snapshot("a", 1, 100),
             snapshot("a", 2, 9_990),
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn discarded_versions_follow_the_policy_and_neither_they_nor_markers_are_counted() {
+    fn discarded_versions_follow_the_policy_and_like_markers_are_not_counted() {
         let discarded = Snapshot {
             kind: SnapshotKind::Discarded,
             ..snapshot("a", 2, 9_000)
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn how_follows_from_what_it_is() {
+    fn collect_steps_depend_on_kind_shard_and_ownership() {
         let cases = [
             (file(0, 1), true, CollectSteps::Drop),
             (file(1, 1), true, CollectSteps::Foreign),
@@ -334,7 +334,7 @@ mod tests {
         /// For any list of snapshots and any pages: each snapshot is decided once, no protected one
         /// is due, and due ones stay due.
         #[test]
-        fn due_is_exactly_what_is_not_protected(
+        fn exactly_the_unprotected_versions_are_due(
             names in proptest::collection::btree_set((0usize..4, 0u64..30), 0..30),
             removed in proptest::collection::vec((0u64..20_000, any::<bool>()), 30),
             keep_ms in proptest::option::of(0u64..20_000),

@@ -164,7 +164,7 @@ impl World {
 }
 
 #[test]
-fn nothing_is_wrong_with_a_sound_cluster() {
+fn sound_cluster_has_no_findings() {
     assert_eq!(World::sound().findings(), []);
 }
 
@@ -229,7 +229,7 @@ fn a_file_may_have_several_names_in_its_directory() {
 }
 
 #[test]
-fn names_stand_for_what_exists() {
+fn dangling_names_are_found() {
     let mut world = World::sound();
     world.claims.push(named(ROOT, "lost", file(3, 9)));
     world.claims.push(named(ROOT, "gone", dir(3, 9)));
@@ -260,7 +260,7 @@ fn names_stand_for_what_exists() {
 }
 
 #[test]
-fn a_repair_keeps_the_name_that_the_inode_expects() {
+fn fix_keeps_the_name_that_the_inode_expects() {
     let mut world = World::sound();
     world.claims.push(named(ROOT, "f moved", file(1, 1)));
     world
@@ -345,7 +345,7 @@ fn locks_and_bars_end_with_their_transaction() {
 }
 
 #[test]
-fn what_a_transaction_moves_is_left_out() {
+fn inodes_in_a_transaction_are_skipped() {
     let mut world = World::sound();
     world.add_directory(dir(2, 5), ROOT);
     world.add_file(file(2, 6), 0);
@@ -360,7 +360,7 @@ fn what_a_transaction_moves_is_left_out() {
 }
 
 #[test]
-fn a_block_is_in_one_file() {
+fn block_in_two_files_is_found() {
     let mut world = World::sound();
     let block = BlockId::new(ShardId(1), 5);
     world.blocks = vec![
@@ -373,7 +373,7 @@ fn a_block_is_in_one_file() {
 }
 
 #[test]
-fn only_what_every_look_finds_in_the_same_way_is_believed() {
+fn only_findings_repeated_in_every_pass_are_confirmed() {
     let always = || Finding::new(Code::FileWithoutName, "no name").of_inode(file(1, 1));
     let moving = |n| Finding::new(Code::FileWithoutName, format!("trace {n}"));
     let mut suspects = Suspects::default();
@@ -392,7 +392,7 @@ fn only_what_every_look_finds_in_the_same_way_is_believed() {
 }
 
 #[test]
-fn every_code_has_words_of_its_own() {
+fn every_code_has_a_distinct_text() {
     let mut names: Vec<&str> = Code::ALL.iter().map(|code| code.words().0).collect();
     assert!(Code::ALL.is_sorted());
     names.sort_unstable();

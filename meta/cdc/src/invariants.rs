@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repair_needs_to_know_and_makes_no_loop() {
+    fn parent_fix_needs_the_known_parent_and_makes_no_loop() {
         use crate::{CdcAnswer, CdcCommand, CdcMachine};
         use eggs_machine::{ApplyContext, Outcome, StateMachine as _};
         use eggs_proto::Refusal;

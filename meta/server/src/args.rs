@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_one_sentence() {
+    fn conflicting_options_fail_with_one_sentence() {
         for (peers, sentence) in [
             ("--peers=0=127.0.0.1:7000", "does not contain this process"),
             (

@@ -271,7 +271,7 @@ fn the_bytes_of_a_state_are_pinned() {
 
 /// A retry gets the first reply, the running recount continues, and all records can be changed.
 #[test]
-fn a_stored_state_goes_on() {
+fn stored_state_loads_and_accepts_changes() {
     let mut bench = everything();
     bench.store = load(include_str!("../../../golden/form-1/shard.txt"));
     let (before, now) = (bench.store.clone(), bench.now);

@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_parse_to_what_they_were_built_from() {
+    fn keys_round_trip() {
         let name = Name::new(vec![0xff; 255]).unwrap();
         let hash = name.hash_in(DIR);
         let key = SnapshotKey {
@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn the_key_after_a_prefix_is_after_all_of_it() {
+    fn after_prefix_exceeds_all_keys_with_the_prefix() {
         assert_eq!(after_prefix(b"ab"), Some(b"ac".to_vec()));
         assert_eq!(after_prefix(b"a\xff\xff"), Some(b"b".to_vec()));
         assert_eq!(after_prefix(b"\xff"), None);

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn commits_are_charged_their_growth_and_drafts_what_showing_them_adds() {
+    fn commits_and_drafts_are_charged_their_growth() {
         use crate::testing::{commit, place, replace, terms};
         use eggs_proto::shard::{DraftAccess, DraftFate, KeepOld, SaveDraft};
 
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn a_written_file_is_charged_when_it_becomes_visible() {
+    fn written_file_is_charged_at_publish() {
         let mut bench = Bench::new();
         let NewTransient { file, cookie } = bench.create_transient();
         bench.add_extent(NewTransient { file, cookie }, 0).unwrap();

@@ -90,7 +90,7 @@ fn no_number_is_given_twice_after_restores_of_one_backup() {
 }
 
 #[test]
-fn every_directory_reports_again_and_later_than_ever() {
+fn restored_directories_report_again_with_later_versions() {
     let filled = restored(&golden());
     let inodes = golden();
     let directories = inodes.iter().filter(|(table, key, _)| {
@@ -106,7 +106,7 @@ fn every_directory_reports_again_and_later_than_ever() {
 }
 
 #[test]
-fn only_an_empty_shard_is_empty_and_what_is_restored_is_read() {
+fn emptiness_is_detected_and_a_restored_shard_lists_the_same() {
     assert!(MACHINE.is_empty(&MemoryStore::default()).unwrap());
     assert!(!MACHINE.is_empty(&golden()).unwrap());
     let ask = |store: &dyn StoreRead| {

@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cursor_comes_back() {
+    fn cursor_round_trips() {
         let cursor = DirectoryCursor {
             hash: NameHash(u64::MAX),
             name: Some(Name::new(b"a.b \xff%").unwrap()),

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn the_worst_extent_decides_what_a_file_survives() {
+    fn worst_extent_decides_the_fault_tolerance_of_a_file() {
         let healthy = map(&[ServiceState::Active; 5]);
         let survives = |extents: &[Extent], map| placement(extents, map).survives;
         let whole = extent(&[1, 2, 3, 4], 0);

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_name_survives() {
+    fn any_name_round_trips() {
         let all: Vec<u8> = (1..=255).filter(|byte| *byte != b'/').collect();
         for part in all.chunks(200) {
             let name = Name::new(part).unwrap();
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn malformed_paths_are_refused() {
         let long = format!("/{}", "x".repeat(PATH_BYTES_MAX));
         for bad in ["", "relative", "%2", "/a%00b", &long] {
             assert!(decode(bad).is_err(), "{bad}");

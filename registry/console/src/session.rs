@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn only_own_pages_may_change_something() {
+    fn cross_origin_changes_are_refused() {
         let json = (header::CONTENT_TYPE, "application/json");
         let host = (header::HOST, "eggs:8080");
         let own = (header::ORIGIN, "http://eggs:8080");

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn peers() {
+    fn peers_parse_and_malformed_ones_are_refused() {
         assert_eq!(
             parse_peer("2=127.0.0.1:80"),
             Ok((2, ([127, 0, 0, 1], 80).into()))

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_ends_unless_it_is_repeated() {
+    fn report_expires_unless_repeated() {
         let (reporters, now) = (DamageReporters::default(), Instant::now());
         let [first, second] = [1, 2].map(|index| NodeId::new(ProcessRole::Blocks, index));
         reporters.put(first, now);

@@ -48,7 +48,7 @@ mod tests {
     use eggs_proto::{BlockServiceId, ProcessRole};
 
     #[test]
-    fn the_last_word_counts_and_nothing_is_lost() {
+    fn latest_report_of_every_process_is_kept() {
         let paces = PendingLatencies::default();
         let pace = DiskPace {
             service: BlockServiceId(1),

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_last_one_counts() {
+    fn only_the_latest_heartbeat_is_kept() {
         let beats = PendingHeartbeats::default();
         beats.put(beat(1, 500));
         beats.put(beat(1, 400));
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn many_make_several_portions() {
+    fn many_heartbeats_are_split_into_batches() {
         let beats = PendingHeartbeats::default();
         let heavy = |index| {
             let mut heavy = beat(index, 1);
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn routine_is_no_news() {
+    fn routine_heartbeat_is_no_change() {
         assert!(!is_change(&beat(1, 500), &beat(1, 495)));
         assert!(is_change(&beat(1, 500), &beat(1, 400)));
         assert!(is_change(&beat(1, 5), &beat(1, 0)));

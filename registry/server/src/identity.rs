@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_is_founded_by_all_or_asked() {
+    fn founding_needs_all_peers_or_joins_an_existing_registry() {
         assert_eq!(founding_step(OWN, &[]), FoundingStep::Found(vec![]));
         assert_eq!(
             founding_step(OWN, &[new(1), new(2)]),

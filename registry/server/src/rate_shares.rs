@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn greedy_clients_share_what_modest_ones_leave() {
+    fn greedy_clients_split_the_unused_allowance() {
         let (shares, now) = (RateShares::default(), Instant::now());
         let requests = |requests| RateLimits {
             requests,

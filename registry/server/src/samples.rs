@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn points_of_a_wrong_clock_go_when_the_clock_is_right_again() {
+    fn clock_correction_drops_misdated_points() {
         let dir = tempfile::tempdir().unwrap();
         let history = SampleHistory::open(dir.path());
         for time in [DAY_MS, 3 * DAY_MS, DAY_MS + 60_000, DAY_MS + 20_000] {

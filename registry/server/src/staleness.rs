@@ -29,7 +29,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn age_starts_anew_when_time_moves() {
+    fn age_resets_when_time_advances() {
         let state_age = StateAge::new();
         let start = Instant::now();
         let after = |seconds| start + Duration::from_secs(seconds);

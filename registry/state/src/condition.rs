@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_disk_takes_no_writes_unless_a_person_says_otherwise() {
+    fn slow_disk_takes_no_writes_unless_overridden() {
         let slow = |manual| ServiceCondition {
             manual,
             latency: DiskLatency {
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn hand_set_states_survive_what_is_observed() {
+    fn manual_states_override_observations() {
         let effective = |manual, stale, fenced| {
             ServiceCondition {
                 manual,

@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_for_a_while_is_slow_and_well_for_longer_is_not() {
+    fn slow_state_begins_and_ends_with_hysteresis() {
         let latency = after(DiskLatency::default(), LatencyVerdict::Bad, 1000, 1090);
         assert!(!latency.found_slow);
         let mut broken = latency;

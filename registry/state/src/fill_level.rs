@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words() {
+    fn fill_level_follows_free_space() {
         assert_eq!(FillLevel::of(1000, 50), FillLevel::Roomy);
         assert_eq!(FillLevel::of(1000, 49), FillLevel::NearlyFull);
         assert_eq!(FillLevel::of(1000, 0), FillLevel::Full);
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn small_changes_are_no_news() {
+    fn small_fill_changes_are_ignored() {
         let to = |available_bytes| {
             FillChange {
                 published_capacity_bytes: 10_000,

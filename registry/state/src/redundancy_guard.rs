@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn at_most_four_domains() {
+    fn guard_fences_at_most_four_domains() {
         let mut services: BTreeMap<_, _> = (0..8)
             .map(|n| (BlockServiceId(n), disk(n as u32, true)))
             .collect();
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_domains_as_the_parity_in_use_can_miss() {
+    fn guard_limit_follows_the_parity_in_use() {
         for (parity, expected) in [(0, 1), (1, 1), (2, 2), (6, 6)] {
             let mut services: BTreeMap<_, _> = (0..8)
                 .map(|n| (BlockServiceId(n), disk(n as u32, true)))
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_dead_count() {
+    fn dead_domains_count_against_the_limit() {
         let mut services: BTreeMap<_, _> = (0..8)
             .map(|n| (BlockServiceId(n), disk(n as u32, n >= 4)))
             .collect();

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_counts_and_nothing_else() {
+    fn only_schemes_in_use_count() {
         let hdd = StorageClass::Hdd;
         let demands = of(&[used(hdd, 4, 2), used(hdd, 2, 9), used(hdd, 1, 1)].into());
         let expected = SchemeNeeds {

@@ -127,14 +127,14 @@ async fn hang(
 }
 
 #[tokio::test]
-async fn reads_that_hang_hold_up_nobody_else() {
+async fn hung_reads_block_no_other_requests() {
     // More than the connection has places for, of more than there is memory for.
     let bytes = Bytes::from(vec![7; 1 << 20]);
     hang(900, bytes, |f, _| (f.read(HANGS, 0, 256), Bytes::new())).await;
 }
 
 #[tokio::test]
-async fn writes_that_hang_hold_up_nobody_else() {
+async fn hung_writes_block_no_other_requests() {
     let bytes = Bytes::from(vec![7; 4 << 20]);
     hang(150, bytes, |f, bytes| {
         (f.write(HANGS, bytes), bytes.clone())

@@ -16,7 +16,7 @@ fn complaint(mut command: Command) -> String {
 }
 
 #[test]
-fn it_says_in_one_sentence_why_it_cannot_start() {
+fn failed_start_prints_one_sentence() {
     let dir = tempfile::tempdir().unwrap();
     let secret = secret_file(dir.path());
     let missing = complaint(command(dir.path(), "/nonexistent", &["hdd:a"]));
@@ -36,7 +36,7 @@ fn it_says_in_one_sentence_why_it_cannot_start() {
 }
 
 #[test]
-fn it_makes_its_disks_keeps_them_and_stops_when_asked_to() {
+fn server_creates_and_reopens_disks_and_stops_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let secret = secret_file(dir.path());
     let label = dir.path().join("a/label");
@@ -66,7 +66,7 @@ fn it_makes_its_disks_keeps_them_and_stops_when_asked_to() {
 }
 
 #[test]
-fn a_disk_that_is_gone_is_left_out_and_nothing_takes_its_place_until_a_person_says_so() {
+fn missing_disk_is_skipped_until_replaced_by_the_operator() {
     let dir = tempfile::tempdir().unwrap();
     let secret = secret_file(dir.path());
     let disks = ["hdd:a", "flash:b"];

@@ -57,7 +57,7 @@ fn spoil(f: &Fixture) {
 }
 
 #[tokio::test]
-async fn a_damaged_block_is_told_of_until_it_is_erased() {
+async fn damaged_block_is_listed_until_erased() {
     let f = fixture();
     let bytes = content();
     f.ask(f.write(0, &bytes), bytes.clone()).await.unwrap();
@@ -82,7 +82,7 @@ async fn a_damaged_block_is_told_of_until_it_is_erased() {
 }
 
 #[tokio::test]
-async fn what_is_whole_is_not_believed_to_be_damaged() {
+async fn report_of_an_intact_block_is_ignored() {
     let f = fixture();
     let bytes = content();
     f.ask(f.write(0, &bytes), bytes).await.unwrap();
@@ -95,7 +95,7 @@ async fn what_is_whole_is_not_believed_to_be_damaged() {
 }
 
 #[tokio::test]
-async fn a_block_that_is_gone_is_damaged_and_only_servers_hear_of_it() {
+async fn missing_block_is_listed_as_damaged_to_servers_only() {
     let f = fixture();
     f.ask(report(&f, BlockId(99)), "").await.unwrap();
     looked(&f, "found").await;

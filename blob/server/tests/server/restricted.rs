@@ -36,7 +36,7 @@ fn read_known(f: &Fixture, checksum: Checksum) -> BlockRequest {
 }
 
 #[tokio::test]
-async fn a_guessed_block_id_gives_nothing() {
+async fn read_with_a_guessed_block_id_is_refused() {
     let f = fixture();
     let thief = thief();
     let bytes = vec![7; 3 * 4096];
@@ -83,7 +83,7 @@ async fn a_guessed_block_id_gives_nothing() {
 }
 
 #[tokio::test]
-async fn the_checksum_of_a_block_opens_it() {
+async fn read_with_the_block_checksum_is_allowed() {
     let f = fixture();
     let thief = thief();
     let bytes = vec![7; 3 * 4096];

@@ -87,7 +87,7 @@ async fn a_block_is_written_read_checked_listed_and_erased() {
 }
 
 #[tokio::test]
-async fn what_is_not_certified_is_refused_and_changes_nothing() {
+async fn uncertified_requests_are_refused_without_effect() {
     let f = fixture();
     let bytes = content();
     let mut forged = f.write(0, &bytes);
@@ -126,7 +126,7 @@ async fn what_is_not_certified_is_refused_and_changes_nothing() {
 }
 
 #[tokio::test]
-async fn strange_requests_get_an_answer_and_stop_nothing() {
+async fn malformed_requests_are_answered_and_the_server_continues() {
     let f = fixture();
     let send = |kind, body: Vec<u8>| {
         f.client
@@ -163,7 +163,7 @@ async fn strange_requests_get_an_answer_and_stop_nothing() {
 }
 
 #[tokio::test]
-async fn the_largest_block_goes_both_ways() {
+async fn largest_block_round_trips() {
     let f = fixture();
     let bytes = Bytes::from(vec![0x5a; BLOCK_BYTES_MAX as usize]);
     f.ask(f.write(0, &bytes), bytes.clone()).await.unwrap();
@@ -199,7 +199,7 @@ async fn reports_and_registrations_name_every_disk() {
 
 /// A client requests more pages than all pipes hold, and does not read the replies for a while.
 #[tokio::test]
-async fn large_reads_come_whole_whatever_they_wait_for() {
+async fn large_reads_arrive_complete_despite_delays() {
     let f = Arc::new(fixture());
     let bytes: Bytes = (0..1500 * 4096u32)
         .map(|at| (at ^ (at >> 12)) as u8)

@@ -12,7 +12,7 @@ use crate::common::{NOW, content, fixture, may_erase, may_write, refusal, write}
 const BLOCK: BlockId = BlockId(0x0507);
 
 #[test]
-fn a_block_comes_back_and_writing_it_again_is_fine() {
+fn write_round_trips_and_is_idempotent() {
     let f = fixture();
     let bytes = content(5, 1);
     let order = write(&f.disk, BLOCK, &bytes);
@@ -40,7 +40,7 @@ fn a_block_comes_back_and_writing_it_again_is_fine() {
 }
 
 #[test]
-fn a_certificate_for_anything_else_is_refused() {
+fn mismatched_certificate_is_refused() {
     let f = fixture();
     let bytes = content(2, 1);
     let good = may_write(&f.disk, BLOCK, &bytes);
@@ -84,7 +84,7 @@ fn a_certificate_for_anything_else_is_refused() {
 }
 
 #[test]
-fn sizes_that_no_block_has_are_refused() {
+fn invalid_block_sizes_are_refused() {
     let f = fixture();
     for bytes in [vec![], vec![1; 4095], vec![1; 4097]] {
         let order = may_write(&f.disk, BLOCK, &bytes);
@@ -94,7 +94,7 @@ fn sizes_that_no_block_has_are_refused() {
 }
 
 #[test]
-fn a_certificate_is_good_only_in_its_time() {
+fn certificate_is_refused_outside_its_validity_period() {
     let f = fixture();
     let bytes = content(1, 1);
     let order = may_write(&f.disk, BLOCK, &bytes);
@@ -108,7 +108,7 @@ fn a_certificate_is_good_only_in_its_time() {
 }
 
 #[test]
-fn a_shard_that_names_two_contents_alike_is_refused() {
+fn rewrite_with_different_content_is_refused() {
     let f = fixture();
     write(&f.disk, BLOCK, &content(1, 1));
     let other = content(1, 2);
@@ -153,7 +153,7 @@ fn an_erased_block_cannot_be_replayed() {
 }
 
 #[test]
-fn erasing_what_was_never_written_bars_it_too() {
+fn erase_of_an_unwritten_block_prevents_later_writes() {
     let f = fixture();
     let bytes = content(1, 1);
     let order = may_write(&f.disk, BLOCK, &bytes);

@@ -23,7 +23,7 @@ fn flip(path: &std::path::Path, at: u64) {
 }
 
 #[test]
-fn a_flipped_bit_anywhere_is_found_and_writing_again_heals_it() {
+fn check_detects_any_flipped_bit_and_rewrite_repairs_the_block() {
     let f = fixture();
     let bytes = content(3, 9);
     let order = write(&f.disk, BLOCK, &bytes);
@@ -63,7 +63,7 @@ fn a_flipped_bit_anywhere_is_found_and_writing_again_heals_it() {
 }
 
 #[test]
-fn a_file_in_the_place_of_another_is_found() {
+fn misplaced_block_file_is_detected() {
     let f = fixture();
     let other = BlockId(0x2203);
     let bytes = content(2, 1);

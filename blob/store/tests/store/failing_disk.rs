@@ -31,7 +31,7 @@ fn forget_all(disk: &Path) {
 }
 
 #[test]
-fn what_a_disk_cannot_read_is_unreadable_and_the_rest_is_served() {
+fn read_error_affects_only_the_unreadable_block() {
     let home = tempfile::tempdir().unwrap();
     let Some(volume) = volume(home.path()) else {
         return;

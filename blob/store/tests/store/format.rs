@@ -8,7 +8,7 @@ use proptest::prelude::{ProptestConfig, any, prop_assert, prop_assert_eq, propte
 use crate::common::{content, fixture, write};
 
 #[test]
-fn the_file_of_a_block() {
+fn block_file_format_is_pinned() {
     let f = fixture();
     let bytes = vec![0xa5; 2 * 4096];
     write(&f.disk, BlockId(0x0102_0304_0506_0708), &bytes);
@@ -41,7 +41,7 @@ fn the_file_of_a_block() {
 
 proptest! {
     #[test]
-    fn a_footer_comes_back(block: u64, size: u64, checksum: u64, sums: u64, bit in 0..FOOTER_BYTES * 8) {
+    fn footer_round_trips(block: u64, size: u64, checksum: u64, sums: u64, bit in 0..FOOTER_BYTES * 8) {
         let footer = Footer {
             block: BlockId(block),
             size,
@@ -62,14 +62,14 @@ proptest! {
     }
 
     #[test]
-    fn no_length_is_too_strange(length: u64) {
+    fn any_file_length_yields_a_valid_size_or_none(length: u64) {
         if let Some(size) = data_bytes(length) {
             prop_assert!(size > 0 && size <= BLOCK_BYTES_MAX && size.is_multiple_of(4096));
         }
     }
 
     #[test]
-    fn no_bytes_are_too_strange(bytes in proptest::collection::vec(any::<u8>(), FOOTER_BYTES)) {
+    fn random_footer_bytes_are_rejected(bytes in proptest::collection::vec(any::<u8>(), FOOTER_BYTES)) {
         prop_assert!(Footer::decode(&bytes.try_into().unwrap()).is_err());
     }
 }
@@ -78,7 +78,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))] // each makes a disk
 
     #[test]
-    fn blocks_come_back(pages in 1usize..12, seed: u8, block: u64) {
+    fn blocks_round_trip(pages in 1usize..12, seed: u8, block: u64) {
         let f = fixture();
         let bytes = content(pages, seed);
         write(&f.disk, BlockId(block), &bytes);

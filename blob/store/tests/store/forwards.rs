@@ -50,7 +50,7 @@ fn a_torn_or_rotten_frame_costs_no_other_forward() {
 }
 
 #[test]
-fn the_oldest_forwards_go_when_the_log_is_too_large() {
+fn full_log_drops_the_oldest_forwards() {
     let mut test = fixture();
     for start in 1..=3 {
         test.disk.store_forwards(&[forward(start)]).unwrap();

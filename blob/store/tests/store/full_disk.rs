@@ -72,7 +72,7 @@ fn check_full(disk: &Disk) {
 }
 
 #[test]
-fn a_full_file_system() {
+fn full_file_system_refuses_writes() {
     for layout in LAYOUTS {
         let Some(tmpfs) = Tmpfs::new() else {
             eprintln!("skipped: mounting a tmpfs needs root");
@@ -83,7 +83,7 @@ fn a_full_file_system() {
 }
 
 #[test]
-fn a_file_system_that_others_filled_to_the_last_byte() {
+fn file_system_filled_by_others_refuses_writes_and_allows_erases() {
     LAYOUTS.into_iter().for_each(filled_by_others);
 }
 
@@ -109,7 +109,7 @@ fn filled_by_others(layout: DiskLayout) {
 }
 
 #[test]
-fn a_share_of_a_file_system() {
+fn capacity_limit_bounds_the_reported_space() {
     let f = fixture();
     let path = f.dir.path().to_owned();
     drop(f.disk);

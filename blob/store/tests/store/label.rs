@@ -30,7 +30,7 @@ fn a_moved_disk_keeps_its_name_and_key() {
 }
 
 #[test]
-fn the_key_is_for_its_owner_alone() {
+fn key_is_readable_only_by_its_owner() {
     let f = fixture();
     let mode = fs::metadata(f.dir.path().join("label"))
         .unwrap()

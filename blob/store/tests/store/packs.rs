@@ -81,7 +81,7 @@ proptest! {
 
     /// Block `n` has `n` pages, so the last three get files.
     #[test]
-    fn a_disk_with_packs_is_a_map(steps in prop::collection::vec(prop_oneof![
+    fn packed_disk_matches_a_map_model(steps in prop::collection::vec(prop_oneof![
         6 => (1..20u64).prop_map(DiskStep::Write),
         2 => (1..20u64).prop_map(DiskStep::Erase),
         1 => Just(DiskStep::Restart),
@@ -129,7 +129,7 @@ proptest! {
 }
 
 #[test]
-fn the_space_of_each_block_comes_back_at_once() {
+fn erase_frees_the_space_of_a_packed_block() {
     let f = packing();
     let bytes = content(3, 0);
     let mut orders: Vec<_> = (1..=300)

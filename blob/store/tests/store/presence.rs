@@ -27,7 +27,7 @@ fn shell(dir: &Path, line: &str) -> String {
 }
 
 #[test]
-fn a_disk_that_left_its_place_changes_nothing_there() {
+fn moved_disk_refuses_changes_at_its_old_path() {
     for fault in [
         "mv disk away",
         "mv disk away; mkdir disk",

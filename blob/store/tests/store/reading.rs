@@ -37,7 +37,7 @@ fn sent(mut pinned: PinnedPages) -> BlockPages {
 }
 
 #[test]
-fn all_ways_to_read_give_the_same() {
+fn all_read_paths_return_the_same_bytes() {
     let f = fixture();
     let bytes = content(PAGES as usize, 7);
     write(&f.disk, BLOCK, &bytes);
@@ -62,7 +62,7 @@ fn all_ways_to_read_give_the_same() {
 }
 
 #[test]
-fn without_pipes_nothing_is_pinned_and_those_that_are_given_up_make_room() {
+fn pin_needs_free_pipes_and_drop_returns_them() {
     let f = fixture();
     write(&f.disk, BLOCK, &content(PAGES as usize, 7));
     let pipes = PipePool::default();
@@ -94,7 +94,7 @@ fn an_erased_block_is_not_kept_open() {
 }
 
 #[test]
-fn a_file_that_gets_shorter_while_it_is_open_is_damaged() {
+fn open_file_counts_as_damaged_after_truncation() {
     let f = fixture();
     write(&f.disk, BLOCK, &content(PAGES as usize, 7));
     let pipes = PipePool::default();

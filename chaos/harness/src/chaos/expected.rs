@@ -70,7 +70,7 @@ mod tests {
     use crate::nemesis::Nemesis;
 
     #[test]
-    fn what_is_expected_belongs_to_nemeses_that_exist() {
+    fn expected_errors_name_existing_nemeses() {
         for expected in EXPECTED {
             let known = |name: &&str| Nemesis::of(name).is_some();
             assert!(expected.nemeses.iter().all(known), "{}", expected.text);

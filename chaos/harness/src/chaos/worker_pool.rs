@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_worker_that_is_paused_does_nothing_while_others_work() {
+    async fn paused_worker_idles_while_others_run() {
         let mut workers = WorkerPool::new();
         let counts: Vec<_> = (0..2).map(|_| Arc::new(AtomicU64::new(0))).collect();
         for count in &counts {
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_that_cannot_begin_says_so() {
+    async fn failed_worker_start_returns_its_error() {
         let mut workers = WorkerPool::new();
         let begin = async { anyhow::bail!("no") };
         let begun = workers.join(begin, |(), _| async {}).await;

@@ -267,7 +267,7 @@ fn a_tree_stays_a_tree() {
 }
 
 #[test]
-fn wrong_content_is_wrong_whatever_came_before() {
+fn wrong_content_is_always_a_violation() {
     let wrong = CallAnswer::Wrong {
         why: "the first difference is at byte 9".into(),
     };
@@ -277,7 +277,7 @@ fn wrong_content_is_wrong_whatever_came_before() {
 }
 
 #[test]
-fn reads_without_an_answer_tell_nothing() {
+fn failed_reads_are_no_violation() {
     let why = "deadline".to_owned();
     let failed = CallAnswer::Failed { why };
     let calls = vec![

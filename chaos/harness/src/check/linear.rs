@@ -353,7 +353,7 @@ mod tests {
         }
 
         #[test]
-        fn what_happened_one_after_the_other_is_linearizable(
+        fn sequential_histories_are_linearizable(
             writes in prop::collection::vec((any::<bool>(), 0..4u8, 0..10u64, 0..10u64), 1..60)
         ) {
             // Each event takes effect at its own time. Its interval contains this time.

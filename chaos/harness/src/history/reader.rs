@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_recorded_is_read_back() {
+    fn recorded_history_round_trips() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("history");
         let recorder = HistoryRecorder::new(&path, header()).unwrap();
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_tail_is_left_out_and_nonsense_is_not_believed() {
+    fn reader_skips_a_torn_tail_and_rejects_garbage() {
         let head = serde_json::to_string(&HistoryLine::Header(header())).unwrap();
         let call = r#"{"line":"call","at":5,"id":7,"worker":1,"operation":{"do":"read","key":3}}"#;
         let torn = format!("{head}\n{call}\n{{\"line\":\"ans");

@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_has_the_clock_and_the_disk_that_it_is_given() {
+    fn process_gets_the_injected_clock_and_disk() {
         let dir = tempfile::tempdir().unwrap();
         let library = compile(dir.path()).unwrap();
         let faults = dir.path().join("faults");

@@ -172,7 +172,7 @@ mod tests {
     use crate::interpose::faults;
 
     #[test]
-    fn what_was_synced_is_there_and_nothing_else() {
+    fn power_cut_keeps_only_synced_data() {
         let dir = tempfile::tempdir().unwrap();
         let library = faults::compile(dir.path()).unwrap();
         let (journal, data) = (dir.path().join("journal"), dir.path().join("data"));

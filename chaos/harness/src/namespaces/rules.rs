@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_are_met_by_who_sends_and_who_receives_them() {
+    fn rules_match_packets_by_sender_and_receiver() {
         let lost = PacketFault::Lost { permille: 30 };
         let dice = "meta l4proto tcp numgen random mod 1000 < 30 counter drop";
         let check = |from, to: &[u8], expected: &str| {

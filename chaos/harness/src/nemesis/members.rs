@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_group_moves_from_a_member_to_a_process_without_it() {
+    fn group_moves_from_a_member_to_a_non_member() {
         let node = |name: &str| json!({ "node": name });
         let status = json!({
             "nodes": (["cdc0", "shard0", "shard1", "shard2", "shard3"].map(node)),

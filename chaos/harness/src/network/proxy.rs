@@ -279,7 +279,7 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(200);
 
     #[test]
-    fn what_is_held_back_arrives_later_and_each_way_has_its_own_rules() {
+    fn held_traffic_arrives_later_with_rules_per_direction() {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let network = ProxyNetwork::new(runtime.handle().clone());
         let real = echo();

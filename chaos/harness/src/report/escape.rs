@@ -19,7 +19,7 @@ pub(super) fn escape(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn nothing_is_taken_for_html() {
+    fn html_is_escaped() {
         assert_eq!(
             super::escape("<a href='x'>&\""),
             "&lt;a href=&#39;x&#39;&gt;&amp;&quot;"

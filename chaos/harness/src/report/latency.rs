@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles() {
+    fn percentiles_match_known_samples() {
         let list: Vec<u64> = (1..=100).collect();
         assert_eq!(percentile(&list, 50), Some(50));
         assert_eq!(percentile(&list, 100), Some(100));

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_byte_counts() {
+    fn decode_detects_truncated_or_flipped_values() {
         for value in [0, 1, 7, 12_345, LARGE, LARGE + 1, LARGE + 7] {
             let mut bytes = encode(value);
             assert_eq!(decode(&bytes), CallAnswer::Value { value: Some(value) });

@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_decision_is_believed() {
+    fn only_definite_refusals_are_recorded_as_refused() {
         let what = "shard 3".to_owned();
         let late = ClientError::Deadline { what };
         assert!(matches!(failed(&late, false), CallAnswer::Unknown { .. }));

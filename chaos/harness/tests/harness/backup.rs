@@ -246,7 +246,7 @@ fn the_first_image_goes(cluster: &TestCluster, dir: &Path) -> Result<()> {
 }
 
 #[test]
-fn all_metadata_is_lost_and_comes_back() -> Result<()> {
+fn restore_recovers_from_loss_of_all_metadata() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let backups = cluster.scratch()?.join("backup");
     let shown = backups.to_str().context("a path that is text")?;

@@ -34,7 +34,7 @@ fn outrun(cluster: &HandCluster) -> Result<()> {
 }
 
 #[test]
-fn health_shows_a_returning_replica_until_it_has_caught_up() -> Result<()> {
+fn health_shows_a_returning_replica_until_caught_up() -> Result<()> {
     hosts()?.with_logs(|cluster| {
         cluster.start_all(3, "20M=1+2")?;
         cluster.kill(&["shard2"]);

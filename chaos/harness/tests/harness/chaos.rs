@@ -87,7 +87,7 @@ fn suffers_with_history(
 }
 
 #[test]
-fn clients_see_one_order_of_events_while_everything_breaks() -> Result<()> {
+fn clients_see_one_order_of_events_under_all_faults() -> Result<()> {
     survives("all", 25, ReadFrom::Leader)
 }
 
@@ -112,17 +112,17 @@ fn readers_of_followers_see_one_order_of_events_while_networks_are_cut() -> Resu
 }
 
 #[test]
-fn what_was_acknowledged_is_there_after_power_cuts() -> Result<()> {
+fn acknowledged_writes_survive_power_cuts() -> Result<()> {
     survives("power", 12, ReadFrom::Leader)
 }
 
 #[test]
-fn processes_lose_their_replicas_and_nobody_types_anything() -> Result<()> {
+fn lost_replicas_are_rebuilt_without_an_operator() -> Result<()> {
     survives("lost", 12, ReadFrom::Leader)
 }
 
 #[test]
-fn clients_notice_nothing_while_groups_move_between_processes() -> Result<()> {
+fn group_moves_are_invisible_to_clients() -> Result<()> {
     survives("members", 15, ReadFrom::Leader)
 }
 
@@ -151,7 +151,7 @@ fn files_are_restored_while_disks_are_drained_and_rebuilt() -> Result<()> {
 }
 
 #[test]
-fn all_files_come_back_from_a_backup_after_their_content_has_moved() -> Result<()> {
+fn restore_recovers_all_files_after_their_content_has_moved() -> Result<()> {
     let report = suffers("files", "restore", 4, ReadFrom::Leader, |_| Ok(()))?;
     ensure!(
         report.outcome == HistoryOutcome::Sound && report.faults > 0,

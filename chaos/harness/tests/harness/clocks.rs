@@ -80,7 +80,7 @@ fn check_deleted_files_stay(cluster: &HandCluster) -> Result<()> {
 }
 
 #[test]
-fn wrong_clocks_erase_nothing_and_leave_no_trace() -> Result<()> {
+fn wrong_clocks_erase_no_data_and_leave_no_trace() -> Result<()> {
     crate::by_hand::hosts()?.with_logs(|cluster| {
         cluster.set_options("gc", "--interval-ms 500");
         cluster.start_all(3, "20M=1+2")?;

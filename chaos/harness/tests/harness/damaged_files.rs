@@ -48,7 +48,7 @@ fn wait_for_list(cluster: &HandCluster, expected: &[String]) -> Result<()> {
 }
 
 #[test]
-fn health_names_damaged_files_until_they_are_repaired_replaced_or_deleted() -> Result<()> {
+fn health_names_damaged_files_until_repaired_replaced_or_deleted() -> Result<()> {
     crate::by_hand::storage_hosts()?.with_logs(|cluster| {
         cluster.set_options("gc", "--heal-interval-ms 2000 --report-interval-ms 200");
         cluster.start_all(3, "20M=1+2")?;

@@ -8,7 +8,7 @@ use eggs_harness::{ClusterOptions, HeadlessBrowser, TestCluster, until};
 const BOUND: Duration = Duration::from_secs(120);
 
 #[test]
-fn a_browser_shows_the_cluster_and_what_becomes_of_it() -> Result<()> {
+fn dashboard_follows_cluster_changes_in_a_browser() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
         args: &["--no-mount"],
         ..ClusterOptions::default()

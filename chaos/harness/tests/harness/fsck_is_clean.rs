@@ -82,7 +82,7 @@ fn totals_come_to_agree_with_a_walk(cluster: &TestCluster) -> Result<()> {
 }
 
 #[test]
-fn nothing_is_found_in_a_sound_cluster_in_use() -> Result<()> {
+fn fsck_of_a_sound_busy_cluster_is_clean() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     fs::create_dir(cluster.mount().join("shared")).context("make a directory")?;
     let empty = check(&cluster, &[])?;

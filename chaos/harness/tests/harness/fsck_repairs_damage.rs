@@ -270,7 +270,7 @@ fn check_files(home: &PathBuf, cluster: &TestCluster, lost: &[(&str, InodeId)]) 
 }
 
 #[test]
-fn what_spans_shards_is_found_and_mended() -> Result<()> {
+fn fsck_finds_and_fixes_cross_shard_damage() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let home = make(&cluster)?;
     ensure!(report(&cluster, &[])?.1["clean"] == true);

@@ -178,7 +178,7 @@ fn heals(cluster: &TestCluster, name: &str) -> Result<()> {
 }
 
 #[test]
-fn growth_is_refused_and_all_else_goes_on() -> Result<()> {
+fn full_metadata_disk_refuses_only_growth() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         eprintln!("skipped: mounting a small disk needs root");
         return Ok(());

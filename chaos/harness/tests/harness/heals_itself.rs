@@ -41,7 +41,7 @@ fn made_since(cluster: &TestCluster, before: &[StoredBlock]) -> Result<Vec<Store
 }
 
 #[test]
-fn what_a_reader_finds_damaged_is_made_again_within_half_a_minute() -> Result<()> {
+fn damage_reported_by_a_reader_is_repaired_within_half_a_minute() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     // The collector begins a scrub when it starts. A late one would find the damage, too.
     let waited = until("the first scrub has ended", PATIENCE, || {
@@ -96,7 +96,7 @@ fn what_a_reader_finds_damaged_is_made_again_within_half_a_minute() -> Result<()
 }
 
 #[test]
-fn drained_and_rotten_blocks_are_made_again() -> Result<()> {
+fn drained_and_rotten_blocks_are_rebuilt() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     write_files(&cluster, "f")?;
 

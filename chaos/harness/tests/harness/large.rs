@@ -18,7 +18,7 @@ const ENTRIES: usize = 100_000;
 const IN_FLIGHT: usize = 128;
 
 #[test]
-fn a_file_of_several_gigabytes_and_a_directory_of_many_entries() -> Result<()> {
+fn huge_file_and_huge_directory_read_back() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     large_file(&cluster)?;
     let runtime = tokio::runtime::Runtime::new().context("start a runtime")?;

@@ -82,7 +82,7 @@ async fn read_changing_files(one: &Client, other: &Client) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_has_a_lease_sees_every_change_of_others() -> Result<()> {
+async fn lease_holder_sees_every_change_of_other_clients() -> Result<()> {
     let cluster =
         tokio::task::spawn_blocking(|| TestCluster::start(ClusterOptions::default())).await??;
     let (one, other) = (cluster.client().await?, cluster.client().await?);

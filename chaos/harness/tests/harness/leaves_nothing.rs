@@ -13,7 +13,7 @@ const BOUND: Duration = Duration::from_secs(120);
 const OWNER: &str = "EGGS_TEST_OWNER";
 
 #[test]
-fn a_cluster_with_a_mount_goes_with_its_killed_owner() -> Result<()> {
+fn killing_the_owner_removes_cluster_and_mount() -> Result<()> {
     if std::env::var_os(OWNER).is_some() {
         let _cluster = TestCluster::start(ClusterOptions::default())?;
         std::thread::sleep(BOUND); // until it is killed
@@ -25,7 +25,7 @@ fn a_cluster_with_a_mount_goes_with_its_killed_owner() -> Result<()> {
 }
 
 #[test]
-fn a_cluster_in_the_dress_of_a_nemesis_goes_with_its_killed_owner() -> Result<()> {
+fn killing_the_owner_removes_a_cluster_with_fault_injection() -> Result<()> {
     let chaos = ["run", "--workload", "registers", "--nemesis", "none"];
     let all_run = |dir: &Path| users(dir) > 25;
     let mut owner = Command::new(program_dir()?.join("eggstests"));

@@ -77,7 +77,7 @@ fn one_host_wins_each_exclusive_creation() -> Result<()> {
 
 /// The holder stands still while it has a loan, and another host takes the directory.
 #[test]
-fn a_silent_holder_loses_only_a_suffix_and_fsync_says_so() -> Result<()> {
+fn silent_holder_loses_only_a_suffix_and_fsync_reports_the_loss() -> Result<()> {
     TwoHosts::start()?.run(
         r#"trap 'kill -CONT $PID' EXIT
         for round in $(seq 10); do

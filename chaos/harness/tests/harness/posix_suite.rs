@@ -27,7 +27,7 @@ fn the_posix_suite_passes() -> Result<()> {
 }
 
 #[test]
-fn fsx_reads_what_it_wrote() -> Result<()> {
+fn fsx_reads_match_its_writes() -> Result<()> {
     let cluster = small_cluster(ClusterOptions::small())?;
     cluster.operate("mkdir /fsx")?;
     cluster.operate("policy set /fsx edit on")?;

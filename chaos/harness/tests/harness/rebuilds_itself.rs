@@ -163,7 +163,7 @@ fn processes_that_lost_their_replicas_are_rebuilt_by_themselves() -> Result<()> 
 /// A directory that is empty, or a store that is gone, for another reason than a lost disk is not
 /// filled, unless that was asked for.
 #[test]
-fn a_process_that_may_be_looking_in_the_wrong_place_says_so_and_ends() -> Result<()> {
+fn process_with_a_suspect_data_directory_reports_and_exits() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
         args: &["--no-mount"],
         ..ClusterOptions::default()

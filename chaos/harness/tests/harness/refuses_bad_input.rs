@@ -84,7 +84,7 @@ fn attacks() -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn garbage_on_every_port_changes_nothing() -> Result<()> {
+fn garbage_on_every_port_has_no_effect() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let content = SeededContent {
         seed: 1,

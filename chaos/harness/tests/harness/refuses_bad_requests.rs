@@ -30,7 +30,7 @@ const ATTRIBUTES: NewAttributes = NewAttributes {
 const ANSWER: Duration = Duration::from_secs(20);
 
 #[test]
-fn bad_requests_are_refused_and_change_nothing() -> Result<()> {
+fn bad_requests_are_refused_without_effect() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let content = SeededContent {
         seed: 1,

@@ -103,7 +103,7 @@ fn a_small_cluster_is_healthy_with_policies_that_fit() -> Result<()> {
 }
 
 #[test]
-fn ctrl_c_stops_everything_and_a_second_start_finds_everything() -> Result<()> {
+fn ctrl_c_stops_the_cluster_and_restart_keeps_the_data() -> Result<()> {
     let cluster = TestCluster::start(SMALL)?;
     fs::write(cluster.mount().join("file"), "content")?;
     cluster.eggsrun(&["stop"])?.ok()?;
@@ -133,7 +133,7 @@ fn ctrl_c_stops_everything_and_a_second_start_finds_everything() -> Result<()> {
 }
 
 #[test]
-fn what_cannot_start_says_why_in_a_sentence() -> Result<()> {
+fn failed_start_explains_the_cause_in_one_sentence() -> Result<()> {
     let cluster = TestCluster::start(SMALL)?;
     let dir = cluster.dir().display().to_string();
     let start = |args: &[&str]| cluster.eggsrun(&[&["--daemon"], args].concat());

@@ -32,7 +32,7 @@ fn rot(state: &Path, at: u64) -> Result<usize> {
 }
 
 #[test]
-fn a_state_that_rots_is_found_and_mended_under_load() -> Result<()> {
+fn corrupt_replica_state_is_detected_and_rebuilt_under_load() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
         check_seconds: Some(1),
         ..ClusterOptions::default()

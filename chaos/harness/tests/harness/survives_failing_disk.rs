@@ -80,7 +80,7 @@ fn give_a_volume(cluster: &TestCluster, disk: &Path) -> Result<Option<Ext4Volume
 }
 
 #[test]
-fn a_disk_that_dies_costs_nothing_but_itself() -> Result<()> {
+fn disk_failure_affects_no_other_disk() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let restart = || -> Result<()> {
         cluster.eggsrun(&["kill", PROCESS])?.ok()?;

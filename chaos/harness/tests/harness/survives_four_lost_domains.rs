@@ -4,7 +4,7 @@ use anyhow::Result;
 use eggs_harness::{ClusterOptions, TestCluster, check_files, write_files};
 
 #[test]
-fn four_lost_failure_domains_lose_nothing() -> Result<()> {
+fn data_survives_four_lost_failure_domains() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     write_files(&cluster, "before")?;
     for victim in ["blocks1", "blocks5", "blocks8", "blocks15"] {

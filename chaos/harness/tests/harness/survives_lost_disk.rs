@@ -74,7 +74,7 @@ fn a_process_that_lost_its_disk_is_replaced_in_one_command() -> Result<()> {
 }
 
 #[test]
-fn leadership_is_handed_over_and_strangers_may_not_ask() -> Result<()> {
+fn leadership_transfer_works_and_needs_authorization() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let refused = cluster.cli(&["meta", "status"])?;
     ensure!(refused.stderr.contains("cluster secret"), "{refused:?}");
@@ -113,7 +113,7 @@ fn leadership_is_handed_over_and_strangers_may_not_ask() -> Result<()> {
 
 /// Nobody else has what a registry of one knew.
 #[test]
-fn a_registry_of_one_that_lost_its_disk_is_founded_anew_only_if_told() -> Result<()> {
+fn lost_single_registry_is_refounded_only_on_request() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::one_replica())?;
     let kept = cluster.mount().join("kept");
     fs::write(&kept, vec![7; 300_000]).context("write a file")?;

@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 use eggs_harness::{ClusterOptions, SeededContent, TestCluster};
 
 #[test]
-fn a_flipped_bit_in_each_block_file_of_a_domain_is_decoded_away() -> Result<()> {
+fn reads_decode_around_bit_rot_in_a_whole_domain() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions {
         clear_content: true,
         ..ClusterOptions::one_replica()

@@ -18,7 +18,7 @@ fn json(text: &str) -> Result<Value> {
 }
 
 #[test]
-fn one_cluster_from_start_to_second_start() -> Result<()> {
+fn tour_passes_from_first_start_to_restart() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     cluster.wait_healthy()?;
     command_line(&cluster)?;

@@ -92,7 +92,7 @@ fn has_anchor(text: &str, anchor: &str) -> bool {
 }
 
 #[test]
-fn links_lead_somewhere() -> Result<()> {
+fn link_targets_exist() -> Result<()> {
     let mut dead = Vec::new();
     for Page { path, text } in all_pages()? {
         let folder = root().join(path.parent().context("a folder")?);

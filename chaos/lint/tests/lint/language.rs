@@ -97,7 +97,7 @@ fn comment(line: &str) -> Option<&str> {
 }
 
 #[test]
-fn types_have_telling_names() -> Result<()> {
+fn types_have_descriptive_names() -> Result<()> {
     let mut names: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
     for (path, text) in production()? {
         for name in text.lines().filter_map(type_name) {

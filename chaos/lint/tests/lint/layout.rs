@@ -335,7 +335,7 @@ fn integration_tests_of_a_crate_are_one_program() -> Result<()> {
 }
 
 #[test]
-fn pure_crates_know_nothing_of_the_world() -> Result<()> {
+fn pure_crates_do_no_io() -> Result<()> {
     let mut problems = Vec::new();
     for dir in PURE {
         for file in sources(&root().join(dir).join("src"))? {

@@ -73,7 +73,7 @@ fn range((space, kind, first, more): (usize, usize, u64, u64)) -> LockRange {
 
 proptest! {
     #[test]
-    fn a_lock_excludes_exactly_while_its_lease_lasts(
+    fn lock_excludes_others_exactly_during_its_lease(
         steps in prop::collection::vec(
             (
                 (0..2u64, 0..3u64, any::<bool>(), 0..3u64),

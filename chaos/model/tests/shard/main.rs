@@ -22,7 +22,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn a_shard_does_what_the_model_does(
+    fn shard_matches_the_model(
         operations in prop::collection::vec(any::<(u8, u8, u8, u8)>(), 1..120)
     ) {
         let mut run = Run::new();
@@ -33,7 +33,7 @@ proptest! {
     }
 
     #[test]
-    fn the_same_log_gives_the_same_bytes_however_it_is_cut(
+    fn same_log_gives_the_same_state_in_any_batching(
         operations in prop::collection::vec(any::<(u8, u8, u8, u8)>(), 1..60),
         cuts in prop::collection::vec(1usize..9, 1..9),
     ) {

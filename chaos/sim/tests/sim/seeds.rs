@@ -35,7 +35,7 @@ parts! {
 const _: () = assert!(PARTS * SEEDS * SECONDS >= 10_000);
 
 #[test]
-fn one_seed_is_one_history() {
+fn same_seed_gives_the_same_history() {
     let (first, second) = (run(&Config::new(5, 60)), run(&Config::new(5, 60)));
     assert_eq!((first.hash, first.events), (second.hash, second.events));
     assert_eq!(first.coverage, second.coverage);
@@ -45,7 +45,7 @@ fn one_seed_is_one_history() {
 
 /// Looking on must not change anything.
 #[test]
-fn words_do_not_change_what_happens() {
+fn verbose_output_does_not_change_the_run() {
     let verbose = Config {
         verbose: true,
         ..Config::new(5, 60)

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_comes_back_and_no_other() {
+    fn image_round_trips_and_wrong_images_are_refused() {
         let image = BackupImage {
             format: FORMAT,
             number: 3,

@@ -137,7 +137,7 @@ mod tests {
     const IMAGES: [&[&[u8]]; 3] = [&[b"old", b"all"], &[b"middle", b"all"], &[b"new", b"all"]];
 
     #[test]
-    fn what_images_name_that_are_left_stays() {
+    fn prune_keeps_pieces_of_remaining_images() {
         let (_dir, store) = backup(&IMAGES);
         assert_eq!(keep(&store, 9), Some(PrunedFiles::default()));
         let one = |bytes| {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_interrupted_backup_or_pruning_left_goes_and_nothing_else() {
+    fn prune_removes_only_leftovers_of_interrupted_runs() {
         let (_dir, store) = backup(&IMAGES);
         store.remove_images(&[1]).unwrap();
         let id = PieceId::of(b"half").to_string();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_goes_if_an_image_that_stays_cannot_be_read_or_somebody_reads() {
+    fn prune_aborts_on_an_unreadable_image_or_an_active_reader() {
         let (dir, store) = backup(&IMAGES);
         let dir = dir.path().join("backup");
         let reader = BackupStore::open(&dir).unwrap();

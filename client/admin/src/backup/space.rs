@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_say_is_not_judged() {
+    fn space_check_skips_processes_without_a_report() {
         check(&["a", "b", "c"], &[200], &[]);
     }
 }

@@ -209,7 +209,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_come_back_and_damage_has_a_name() {
+    fn pieces_round_trip_and_damaged_ones_are_named() {
         let dir = tempfile::tempdir().unwrap();
         let dir = dir.path().join("backup");
         assert!(BackupStore::open(&dir).is_err());
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn somebody_elses_directory_is_left_alone() {
+    fn foreign_directory_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "x").unwrap();
         assert!(BackupStore::create(dir.path()).is_err());

@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn disks_and_states_are_given_as_they_are_shown() {
+    fn disks_and_states_parse_as_printed() {
         let id = BlockServiceId(0xf3a2_0000_0000_0001);
         assert_eq!(parse_service(&id.to_string()), Ok(id));
         assert!(parse_service("0000000000000000").is_err());

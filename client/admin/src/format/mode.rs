@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn modes() {
+    fn modes_are_formatted() {
         assert_eq!(show_mode(InodeKind::Directory, 0o1755), "drwxr-xr-t");
         assert_eq!(show_mode(InodeKind::File, 0o640), "-rw-r-----");
         assert_eq!(show_mode(InodeKind::Symlink, 0o4666), "lrwSrw-rw-");

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_times() {
+    fn times_format_as_calendar_dates() {
         for (seconds, text) in [
             (0, "1970-01-01 00:00:00"),
             (-1, "1969-12-31 23:59:59"),
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn moments() {
+    fn points_in_time_parse_and_round_trip() {
         for ms in [0, 951_782_400_123, 1_795_359_845_007, 4_107_542_400_000] {
             let shown = show_log_ms(Time(ms));
             assert_eq!(parse_when(&shown), Ok(PointInTime::At(ms)), "{shown}");
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn spans() {
+    fn durations_format_and_parse() {
         for (ms, text) in [
             (0, "0s"),
             (500, "500ms"),

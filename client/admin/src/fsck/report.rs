@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dry_run_says_what_would_be_done() {
+    fn dry_run_lists_the_planned_fixes() {
         let lines = report(FsckMode::DryRun).to_string();
         assert!(lines.contains("would recount the extents of 0x10000000000103"));
         assert!(lines.contains("cannot be fixed automatically"));

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn the_minority_differs() {
+    fn comparison_blames_the_minority() {
         let node = |index| NodeId::new(ProcessRole::Shard, index);
         let of = |all: [StateDigest; 3]| (0..).map(node).zip(all).collect();
         let (good, bad) = (digest(&[(16, 1), (17, 2)]), digest(&[(16, 1), (17, 3)]));

@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_there_is_ends_spread_and_as_even_as_that_allows() {
+    fn any_layout_ends_spread_and_as_even_as_possible() {
         let mut state = 7u64;
         let mut below = move |end: u64| {
             state = state
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn one_host_for_all_is_no_reason() {
+    fn move_is_allowed_if_the_spread_gets_no_worse() {
         let laptop = [(0, 1), (1, 1), (2, 1), (3, 1)];
         check(&laptop, (0, 3), None);
         // Two of the three share a host already, so the move does not make it worse.
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_on_the_map_may_be_anywhere() {
+    fn spread_check_handles_processes_with_unknown_hosts() {
         // The host of the lost process is unknown. Its successor shares a host with another voter.
         check(&[(1, 11), (2, 12), (3, 11)], (0, 3), Some(1));
         check(&[(1, 11), (2, 12)], (0, 3), None);

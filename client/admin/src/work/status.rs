@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_in_words() {
+    fn progress_is_formatted_as_text() {
         let repair = WorkStatus {
             kind: WorkKind::Repair,
             paused_ms: 0,

@@ -244,7 +244,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn extent_rows_parse_as_they_are_printed() {
+    fn extent_rows_parse_as_printed() {
         let text = "64K=1+4,1M=4+4,20M=10+4";
         let policy = Policy::Extent(parse_rows(text).unwrap());
         assert_eq!(show_policy(&policy), ("extent", text.to_owned()));

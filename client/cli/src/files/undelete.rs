@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_version_comes_back_unless_a_time_is_given() {
+    fn undelete_picks_the_newest_version_unless_a_time_is_given() {
         let mut all = versions(&[(1, 5), (5, 9), (20, 30)], None);
         assert_eq!(chosen(&all, None, None), Some(20));
         assert_eq!(chosen(&all, Some(5), None), Some(5));
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn a_draft_comes_back_if_it_is_the_newest_or_its_time_is_given() {
+    fn undelete_picks_a_draft_only_if_newest_or_chosen_by_time() {
         let all = versions(&[(1, 5), (7, 7)], Some(InodeId::ROOT));
         assert_eq!(chosen(&all, None, None), Some(7));
         let all = versions(&[(7, 7), (1, 9)], None);
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_removal_in_any_former_directory_comes_back() {
+    fn undelete_picks_the_last_removal_in_any_former_directory() {
         let places = [&[][..], &[(20, 30)], &[(1, 5)]].map(|old| PathVersions {
             way: Vec::new(),
             versions: versions(old, None),
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_directory_that_is_there_the_tree_is_meant() {
+    fn recursive_undelete_of_an_existing_directory_selects_its_tree() {
         let dir = InodeId::new(InodeKind::Directory, ShardId(3), 1);
         let mut options: UndeleteArgs = parse_args("-r -n /d").unwrap();
         assert_eq!(

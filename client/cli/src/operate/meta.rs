@@ -269,7 +269,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back() {
+    fn process_names_round_trip() {
         for group in [GroupId(0), GroupId(255), GroupId::CDC, GroupId::REGISTRY] {
             assert_eq!(parse_group(&group.to_string()), Ok(group));
         }

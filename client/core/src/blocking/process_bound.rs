@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_another_process_made_is_neither_used_nor_dropped() {
+    fn value_from_another_process_is_neither_used_nor_dropped() {
         let value = Arc::new(7);
         let mut bound = ProcessBound::new(value.clone());
         assert_eq!(bound.get().map(|seven| **seven), Some(7));

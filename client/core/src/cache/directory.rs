@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn files_of_other_versions_go_and_those_of_others_stay() {
+    fn open_removes_only_cache_files_of_other_versions() {
         let dir = tempfile::tempdir().unwrap();
         let names = [
             "cache-0",
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_directory_is_named() {
+    fn error_names_a_path_that_is_no_directory() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let error = CacheDirectory::take(file.path()).unwrap_err().to_string();
         assert!(

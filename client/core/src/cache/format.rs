@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn a_label_comes_back_and_no_flipped_bit_is_overlooked() {
+    fn label_round_trips_and_detects_every_flipped_bit() {
         let bytes = label().encode();
         assert_eq!(SlotLabel::decode(&bytes), Some(label()));
         for bit in 0..LABEL_BYTES * 8 {
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_is_never_larger_than_it_may_be_and_little_is_wasted() {
+    fn cache_file_fits_its_limit_with_little_waste() {
         for bytes in [0, 4096, 70_000, 1 << 20, (1 << 20) + 5, 10 << 30, 4 << 40] {
             let slots = slots_in(bytes);
             assert!(slots == 0 || file_bytes(slots) <= bytes, "{bytes}");

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_put_in_is_found_and_only_its_pages() {
+    fn lookup_finds_only_inserted_pages() {
         let mut index = SlotIndex::new(4);
         assert_eq!(index.find(&name(1), 1), None);
         let placed = index.place(&name(1)).unwrap();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_read_again_outlives_a_long_sequential_read() {
+    fn reread_chunks_survive_a_long_sequential_scan() {
         let mut index = SlotIndex::new(8);
         for number in 0..4 {
             put(&mut index, number);
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_slots_with_one_name_one_counts() {
+    fn duplicate_chunk_keeps_only_the_later_slot() {
         let mut index = SlotIndex::new(4);
         index.set(0, Some((name(1), 1)));
         index.set(2, Some((name(1), 3)));

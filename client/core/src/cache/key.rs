@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn healed_and_moved_blocks_change_no_name_and_other_content_does() {
+    fn key_depends_on_content_and_not_on_block_placement() {
         let file = InodeId::ROOT;
         let name = |extent: &Extent| ContentKey::of(file, extent).unwrap();
         let first = name(&extent());

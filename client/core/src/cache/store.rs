@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_come_back_and_are_joined_by_others() {
+    fn pages_round_trip_and_accumulate_in_a_slot() {
         let store = store();
         let (one, two) = (vec![1; PAGE_BYTES], vec![2; 2 * PAGE_BYTES]);
         let present = store.write(2, &NAME, 0, 4, &one).unwrap();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_another_size_or_kind_begins_anew() {
+    fn file_of_another_size_or_format_is_reset() {
         let file = tempfile::tempfile().unwrap();
         let store = |slots| SlotStore::open(file.try_clone().unwrap(), slots).unwrap();
         let labels = |store: &SlotStore| {

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn scheme_and_class_count_and_stripes_do_not() {
+    fn extent_is_outdated_by_scheme_or_class_but_not_by_stripes() {
         assert_eq!(
             target(
                 5 * MIB,

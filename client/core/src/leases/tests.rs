@@ -436,7 +436,7 @@ fn leased_file(inode: InodeId) -> LeasedFile {
 }
 
 #[test]
-fn what_is_told_without_asking_is_true() {
+fn cached_answers_are_correct() {
     let mut told = 0;
     for seed in 0..300 {
         let mut world = World::new(seed);
@@ -450,7 +450,7 @@ fn what_is_told_without_asking_is_true() {
 
 /// Other clients may have changed the name between this client's change and its lease.
 #[test]
-fn a_change_that_is_answered_after_a_lease_tells_nothing() {
+fn change_answered_after_a_lease_is_not_cached() {
     let (mut known, now) = (DirectoryCache::default(), Duration::from_secs(1));
     let name = Name::new(b"n").unwrap();
     let file = |counter| InodeId::new(InodeKind::File, ShardId(0), counter);
@@ -492,7 +492,7 @@ fn a_change_that_is_answered_after_a_lease_tells_nothing() {
 
 /// The reply may have been made before such a change.
 #[test]
-fn a_lease_tells_nothing_about_files_that_the_client_changes_meanwhile() {
+fn lease_does_not_cache_files_that_the_client_changes_meanwhile() {
     let (mut known, now) = (DirectoryCache::default(), Duration::from_secs(1));
     let files = [1, 2, 3, 4].map(|counter| InodeId::new(InodeKind::File, ShardId(0), counter));
     let [changed, changing, first, second] = files;

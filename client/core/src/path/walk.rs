@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_symlink_comes_before_what_was_left() {
+    fn symlink_target_precedes_the_remaining_path() {
         let mut walk = PathWalk::new(b"link/rest").unwrap();
         assert_eq!(walk.next(), Some(down("link")));
         walk.insert(PathWalk::new(b"x/y").unwrap());
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_name_can_be_made() {
+    fn split_last_accepts_only_a_plain_name() {
         assert_eq!(
             PathWalk::new(b"/a/b").unwrap().split_last(),
             Some(Name::new("b").unwrap())

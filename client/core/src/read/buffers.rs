@@ -138,7 +138,7 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn memory_comes_back_whole_when_the_last_reference_goes() {
+    fn last_reference_returns_the_whole_buffer_to_the_pool() {
         let pool = BufferPool::default();
         let (mut memory, lease) = pool.take(3 * MIB, None);
         let at = memory.as_ptr();
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_bounded() {
+    fn buffer_pool_is_bounded() {
         let pool = BufferPool::default();
         let lent: Vec<Bytes> = (0..30)
             .map(|_| {

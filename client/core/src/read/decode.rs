@@ -195,7 +195,7 @@ mod tests {
     proptest! {
         /// Decoding must restore all wanted pages, whichever other pages are missing.
         #[test]
-        fn pages_are_made_from_those_that_came(
+        fn missing_pages_are_decoded_from_received_pages(
             data in 1u8..5, parity in 1u8..4, seed: u8,
             lost in proptest::collection::vec((0u8..8, 0u32..4), 0..12),
         ) {

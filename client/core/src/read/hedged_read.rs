@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_corrupt_page_counts_as_missing_and_too_many_losses_end_it() {
+    fn corrupt_page_counts_as_missing_and_too_many_losses_fail_the_read() {
         let mut hedged_read = hedged_read([
             SourceQuality::Good,
             SourceQuality::Good,

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_estimate_finds_the_tail() {
+    fn estimate_tracks_tail_latency() {
         let latencies = ReadLatency::default();
         for i in 0..20_000 {
             let slow = i % 10 == 0; // one in ten is slow, so the 95th percentile is slow, too

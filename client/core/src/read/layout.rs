@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn many_reads_that_fail_look_once_in_a_while() {
+    fn layout_refresh_is_rate_limited() {
         let layout = FileLayout::new(ExtentSource {
             file: eggs_proto::InodeId::ROOT,
             cookie: None,

@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_page_is_not_there_and_its_neighbours_are() {
+    fn bad_page_is_dropped_and_its_neighbours_are_kept() {
         let block = BlockId(77);
         let range = PageRange { first: 2, end: 5 };
         let mut bytes = vec![1u8; 3 * PAGE_BYTES];

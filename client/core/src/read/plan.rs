@@ -140,7 +140,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_byte_is_wanted_and_nothing_far_away(
+        fn wanted_pages_cover_the_range_tightly(
             layout in layouts(), a in 0u64..1_000_000, b in 0u64..1_000_000,
         ) {
             let capacity = layout.capacity();
@@ -159,7 +159,7 @@ mod tests {
         }
 
         #[test]
-        fn a_plan_gives_all_that_is_wanted_from_usable_blocks_only(
+        fn plan_covers_all_wanted_pages_from_usable_blocks(
             (layout, source_quality) in layouts().prop_flat_map(|layout| {
                 (Just(layout), standings(layout.scheme.blocks()))
             }),

@@ -90,7 +90,7 @@ mod tests {
     const LEN: u64 = 128 << 10;
 
     #[test]
-    fn sequential_reads_open_the_window_and_it_stays_bounded() {
+    fn sequential_reads_grow_the_window_up_to_its_limit() {
         let mut ahead = Readahead::default();
         assert_eq!(ahead.note(0, LEN, SIZE), None);
         let mut far = 0;
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_beyond_the_end() {
+    fn readahead_stops_at_end_of_file() {
         let mut ahead = Readahead::default();
         let size = 3 * LEN;
         let _ = ahead.note(0, LEN, size);

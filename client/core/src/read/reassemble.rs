@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_made_and_what_lies_elsewhere_come_in_order() {
+    fn decoded_and_received_pages_assemble_in_order() {
         let range = PageRange { first: 3, end: 7 };
         let content = |page: u32| vec![page as u8; PAGE_BYTES];
         // The first and the third page were received; the others are decoded.

@@ -95,7 +95,7 @@ mod tests {
     const PAGE: usize = PAGE_BYTES;
 
     #[test]
-    fn pieces_are_where_the_layout_says_and_are_joined_without_a_copy() {
+    fn slots_follow_the_layout_and_join_without_a_copy() {
         let layout = ExtentLayout {
             scheme: Scheme { data: 3, parity: 2 },
             stripes: 4,

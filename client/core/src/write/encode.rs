@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn every_byte_is_where_the_layout_says_and_parity_and_sums_fit() {
+    fn encoding_matches_layout_parity_and_checksums() {
         let chunks = ChunkPool::new(0);
         for size in [1, 70_000, CHUNK_BYTES, 1_000_003, 3 * CHUNK_BYTES + 4096] {
             let bytes = noise(size);

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn the_slow_are_left_out_while_there_are_enough_domains() {
+    fn slow_services_are_excluded_while_enough_domains_remain() {
         let four = map(4);
         assert_eq!(excluded(&four, &[], &[]), [0; 0]);
         assert_eq!(excluded(&four, &[], &[20, 21]), [20, 21]);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_is_left_out_in_any_case_and_counts_for_nothing() {
+    fn failed_services_are_always_excluded() {
         assert_eq!(excluded(&map(3), &[10, 11, 20, 21], &[]), [10, 11, 20, 21]);
         assert_eq!(excluded(&map(4), &[10, 11], &[20, 21]), [10, 11, 20]);
         assert_eq!(excluded(&map(4), &[10], &[11, 20, 21]), [10, 11, 20]);

@@ -76,7 +76,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn content_goes_where_it_is_cheapest() {
+    fn content_gets_the_cheapest_storage_form() {
         let policies = PolicySet::default();
         let of = |bytes: Vec<u8>| PieceContent::of(ChunkRope::from(bytes), &policies);
         assert_eq!(of(vec![0; 8192]), PieceContent::Hole(8192));

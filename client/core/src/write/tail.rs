@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_appended_is_there_in_one_piece_and_in_parts() {
+    fn appended_bytes_read_back_whole_and_in_parts() {
         let chunks = ChunkPool::new(0);
         let mut tail = UnsentTail::default();
         assert_eq!((tail.len(), tail.room(), tail.copy(0..0).len()), (0, 0, 0));

@@ -98,7 +98,7 @@ async fn concurrent_appends_arrive_once_and_in_one_piece() {
 }
 
 #[tokio::test]
-async fn a_reader_keeps_its_bytes_when_the_end_is_stored_anew() {
+async fn reader_keeps_its_bytes_when_the_tail_is_rewritten() {
     let cluster = Cluster::start();
     let (writer, client) = (cluster.client().await, cluster.client().await);
     let mut bytes = noise(100_000, 1);

@@ -39,7 +39,7 @@ fn the_example_runs() {
 }
 
 #[test]
-fn ranges_longer_than_a_piece_and_beyond_the_end() {
+fn range_reads_span_pieces_and_stop_at_end_of_file() {
     let (_runtime, _cluster, config) = start();
     let client = BlockingClient::connect(config).unwrap();
     let bytes = noise(9_000_000, 4);
@@ -106,7 +106,7 @@ fn a_symlink_to_a_file_stays_when_the_file_is_replaced() {
 }
 
 #[test]
-fn what_is_refused_has_its_kind() {
+fn refusals_map_to_error_kinds() {
     let (_runtime, _cluster, config) = start();
     let client = BlockingClient::connect(config).unwrap();
     let Err(error) = client.open("/none") else {

@@ -49,7 +49,7 @@ fn reads(cluster: &Cluster) -> usize {
 }
 
 #[tokio::test]
-async fn what_was_read_once_is_read_without_block_services() {
+async fn cached_reads_need_no_block_services() {
     let mut cluster = Cluster::start();
     let dir = tempfile::tempdir().unwrap();
     let first = client(&cluster, dir.path()).await;
@@ -101,7 +101,7 @@ async fn small_reads_keep_their_pages_and_a_write_keeps_none() {
 }
 
 #[tokio::test]
-async fn a_cache_full_of_garbage_is_never_believed() {
+async fn corrupt_cache_is_never_served() {
     let cluster = Cluster::start();
     let dir = tempfile::tempdir().unwrap();
     let client = client(&cluster, dir.path()).await;
@@ -197,7 +197,7 @@ async fn another_cluster_with_the_same_numbers_gets_its_own_bytes() {
 }
 
 #[tokio::test]
-async fn a_second_user_of_a_directory_goes_without() {
+async fn second_user_of_a_cache_directory_runs_uncached() {
     let dir = tempfile::tempdir().unwrap();
     let _first = ReadCache::open(dir.path(), SIZE).unwrap();
     let second = ReadCache::open_unless_in_use(dir.path(), SIZE).unwrap();

@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, get, noise, put, within};
 const MIB: usize = 1 << 20;
 
 #[tokio::test]
-async fn files_of_every_size_come_back() {
+async fn files_of_every_size_round_trip() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let sizes = [

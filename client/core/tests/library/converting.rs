@@ -56,7 +56,7 @@ async fn stored(client: &Client, file: InodeId) -> (Vec<String>, Vec<BlockId>) {
 }
 
 #[tokio::test]
-async fn open_readers_and_their_cache_go_on_after_a_conversion() {
+async fn open_readers_and_their_cache_survive_a_conversion() {
     let (cluster, dir) = (Cluster::start(), tempfile::tempdir().unwrap());
     let server = cluster.server().await;
     set_scheme(&server, 1, 2).await;
@@ -163,7 +163,7 @@ async fn conversion_gives_way_to_healing_and_never_stores_fewer_blocks() {
 }
 
 #[tokio::test]
-async fn a_copy_shares_only_what_follows_its_policy_and_an_edit_shares_all() {
+async fn copy_shares_only_conforming_extents_and_edit_shares_all() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     set_scheme(&client, 1, 2).await;

@@ -68,7 +68,7 @@ async fn a_stream_comes_in_pieces_of_a_mebibyte_at_most() {
 
 /// `skip` after a file must skip nothing, also at the end of a page of entries.
 #[tokio::test]
-async fn skipping_after_a_file_leaves_nothing_out() {
+async fn skip_after_a_file_omits_no_entry() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let root = InodeId::ROOT;
@@ -123,7 +123,7 @@ async fn walk_past_one_that_is_lost(cluster: &Cluster, client: &Client, collecte
 }
 
 #[tokio::test]
-async fn a_walk_goes_past_what_was_removed_meanwhile_and_what_was_collected() {
+async fn walk_skips_entries_removed_or_collected_meanwhile() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     walk_past_one_that_is_lost(&cluster, &client, false).await;
@@ -131,7 +131,7 @@ async fn a_walk_goes_past_what_was_removed_meanwhile_and_what_was_collected() {
 }
 
 #[tokio::test]
-async fn a_walk_meets_everything_once_and_directories_first() {
+async fn walk_visits_each_entry_once_and_directories_first() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let mut dirs = vec![(InodeId::ROOT, String::new())];
@@ -189,7 +189,7 @@ async fn a_walk_meets_everything_once_and_directories_first() {
 /// Cancels writes at random. The linked file must contain the first `len` bytes of what was
 /// written.
 #[tokio::test]
-async fn a_write_that_is_given_up_leaves_a_beginning() {
+async fn cancelled_write_leaves_a_prefix() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(60 << 20, 8);

@@ -111,7 +111,7 @@ async fn damaged_and_missing_block_files_are_decoded_around() {
 }
 
 #[tokio::test]
-async fn beyond_repair_is_an_error_and_never_a_wrong_byte() {
+async fn unrecoverable_read_fails_without_returning_wrong_bytes() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(50_000, 3);
@@ -153,7 +153,7 @@ async fn a_change_of_leaders_goes_unnoticed() {
 }
 
 #[tokio::test]
-async fn nothing_waits_longer_than_the_time_out() {
+async fn calls_end_within_the_timeout() {
     let mut cluster = Cluster::start();
     let timeout = Duration::from_secs(2);
     let client = cluster.client_with(|config| config.timeout = timeout).await;
@@ -176,7 +176,7 @@ async fn nothing_waits_longer_than_the_time_out() {
 }
 
 #[tokio::test]
-async fn a_process_that_comes_back_elsewhere_is_found() {
+async fn client_finds_a_process_at_its_new_address() {
     let mut cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(40_000, 8);
@@ -197,7 +197,7 @@ async fn a_process_that_comes_back_elsewhere_is_found() {
 }
 
 #[tokio::test]
-async fn a_stranger_at_a_registry_address_is_passed_over() {
+async fn foreign_server_at_a_registry_address_is_skipped() {
     let cluster = Cluster::start();
     let node = Node {
         node: NodeId::new(ProcessRole::Registry, 9),

@@ -65,7 +65,7 @@ fn set_state(cluster: &Cluster, services: &BTreeSet<BlockServiceId>, state: Serv
 }
 
 #[tokio::test]
-async fn after_healing_as_many_failure_domains_can_be_lost_again() {
+async fn repair_restores_full_fault_tolerance() {
     let mut cluster = Cluster::start();
     let client = cluster.client().await;
     let mut files = Vec::new();
@@ -103,7 +103,7 @@ async fn after_healing_as_many_failure_domains_can_be_lost_again() {
 }
 
 #[tokio::test]
-async fn damaged_and_removed_blocks_are_whole_elsewhere_afterwards() {
+async fn repair_rebuilds_damaged_and_removed_blocks_elsewhere() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let healer = cluster.server().await;
@@ -140,7 +140,7 @@ async fn damaged_and_removed_blocks_are_whole_elsewhere_afterwards() {
 /// A reader with an open file learns the new place of a healed block, and no longer asks the old
 /// one.
 #[tokio::test]
-async fn an_open_file_is_read_from_where_its_blocks_were_healed_to() {
+async fn open_reader_follows_repaired_blocks() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(3 * MIB, 5);
@@ -175,7 +175,7 @@ async fn an_open_file_is_read_from_where_its_blocks_were_healed_to() {
 
 /// Until a lost block is healed, refreshing the layout is useless. So readers must do that rarely.
 #[tokio::test]
-async fn a_block_that_is_gone_costs_readers_few_questions() {
+async fn missing_block_costs_readers_few_requests() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(3 * MIB, 5);
@@ -240,7 +240,7 @@ async fn heal_and_count(
 }
 
 #[tokio::test]
-async fn blocks_of_a_drained_disk_are_copied_from_it() {
+async fn drain_copies_blocks_from_the_drained_disk() {
     let cluster = Cluster::start();
     let healer = cluster.server().await;
     let (own, others) = heal_drained(&cluster, &healer).await;
@@ -249,7 +249,7 @@ async fn blocks_of_a_drained_disk_are_copied_from_it() {
 }
 
 #[tokio::test]
-async fn what_a_drained_disk_cannot_give_is_made_from_others() {
+async fn drain_rebuilds_unreadable_blocks_from_other_disks() {
     let mut cluster = Cluster::start();
     let client = cluster.client().await;
     let healer = cluster.server().await;
@@ -338,7 +338,7 @@ fn break_one(cluster: &Cluster, extent: &Extent) -> BlockServiceId {
 /// One of two new blocks cannot be written. The other one must be healed, and the next attempt must
 /// avoid the failed service.
 #[tokio::test]
-async fn what_can_be_written_is_healed_and_where_it_failed_is_not_tried_again() {
+async fn repair_keeps_partial_progress_and_avoids_failed_targets() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let healer = cluster.server().await;
@@ -375,7 +375,7 @@ async fn what_can_be_written_is_healed_and_where_it_failed_is_not_tried_again() 
 }
 
 #[tokio::test]
-async fn what_cannot_be_made_again_is_left_as_it_is() {
+async fn repair_leaves_an_unrecoverable_extent_unchanged() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let healer = cluster.server().await;
@@ -401,7 +401,7 @@ async fn what_cannot_be_made_again_is_left_as_it_is() {
 }
 
 #[tokio::test]
-async fn what_does_not_have_the_checksum_of_the_metadata_is_no_block() {
+async fn repair_rejects_blocks_with_the_wrong_checksum() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let file = put(&client, InodeId::ROOT, "f", &noise(50_000, 3))

@@ -126,7 +126,7 @@ async fn only_probed(attempt: impl AsyncFn() -> Vec<u32>) {
 
 /// After a time-out, a service receives only probes of one page until it answers one of them.
 #[tokio::test]
-async fn a_silent_service_is_waited_for_once_and_read_from_again_when_it_answers() {
+async fn silent_service_is_avoided_until_a_probe_succeeds() {
     let reading = Reading::begin().await;
     slow(&reading.cluster, &[reading.service]);
     reading.whole().await;
@@ -143,7 +143,7 @@ async fn a_silent_service_is_waited_for_once_and_read_from_again_when_it_answers
 
 /// A service that answers slower than a read expects receives only probes.
 #[tokio::test]
-async fn a_late_answer_is_no_answer_to_a_probe() {
+async fn late_answer_fails_a_probe() {
     only_probed(async || {
         let reading = Reading::begin().await;
         let late = Duration::from_millis(1500);
@@ -158,7 +158,7 @@ async fn a_late_answer_is_no_answer_to_a_probe() {
 
 /// An overloaded service is treated like a silent one.
 #[tokio::test]
-async fn a_refusal_that_may_pass_is_no_answer_to_a_probe() {
+async fn temporary_refusal_fails_a_probe() {
     only_probed(async || {
         let reading = Reading::begin().await;
         let overloaded = || reading.cluster.world.blocks.overloaded.lock();
@@ -257,7 +257,7 @@ async fn put_until_on(cluster: &Cluster, client: &Client, service: BlockServiceI
 }
 
 #[tokio::test]
-async fn nothing_is_written_to_a_service_that_was_slow_once_until_it_answers() {
+async fn writes_avoid_a_slow_service_until_a_probe_succeeds() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let hdd = some_hdd(&cluster);
@@ -276,7 +276,7 @@ async fn nothing_is_written_to_a_service_that_was_slow_once_until_it_answers() {
 
 /// Writers avoid a service that readers found to be slow.
 #[tokio::test]
-async fn nothing_is_written_to_a_service_from_which_a_read_was_slow() {
+async fn writes_avoid_a_service_after_a_slow_read() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(10 << 20, 2);

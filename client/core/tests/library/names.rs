@@ -325,7 +325,7 @@ async fn extended_attributes_belong_to_the_inode() {
 }
 
 #[tokio::test]
-async fn names_change_places_across_directories() {
+async fn exchange_works_across_directories() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let d = client.make_directory(ROOT, &name("d"), NEW).await.unwrap();

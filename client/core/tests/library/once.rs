@@ -10,7 +10,7 @@ use eggs_proto::{InodeId, Refusal};
 use crate::cluster::{Cluster, NEW, get, name, noise, put};
 
 #[tokio::test]
-async fn a_lost_answer_is_got_again() {
+async fn retry_recovers_a_lost_reply() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     cluster.world.lose_one_in.store(2, Ordering::Relaxed);

@@ -56,7 +56,7 @@ async fn reports(cluster: &Cluster, count: usize) -> Vec<DamagedBlock> {
 }
 
 #[tokio::test]
-async fn damaged_and_missing_blocks_are_reported_once_however_often_they_are_read() {
+async fn repeated_reads_report_a_bad_block_once() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let healthy = put(&client, InodeId::ROOT, "healthy", &noise(3 << 20, 6)).await;
@@ -80,7 +80,7 @@ async fn damaged_and_missing_blocks_are_reported_once_however_often_they_are_rea
 }
 
 #[tokio::test]
-async fn a_report_that_was_refused_is_made_again_and_delays_no_read() {
+async fn refused_report_is_retried_and_delays_no_read() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let (file, extent) = file(&client).await;

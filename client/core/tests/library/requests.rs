@@ -79,7 +79,7 @@ async fn a_stream_is_one_request_for_each_extent_and_one_more() {
 }
 
 #[tokio::test]
-async fn lost_answers_cost_requests_but_nothing_else() {
+async fn lost_replies_cost_only_extra_requests() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     cluster.world.lose_one_in.store(2, Ordering::Relaxed);
@@ -93,7 +93,7 @@ async fn lost_answers_cost_requests_but_nothing_else() {
 }
 
 #[tokio::test]
-async fn reading_back_certifies_and_the_link_shows_the_rest() {
+async fn read_back_certifies_extents_and_publish_completes_the_file() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(45 << 20, 4); // two full extents and a partial one

@@ -151,7 +151,7 @@ fn check(sent: impl Fn(&str) -> String, kinds: &[&str], senders: &[(&str, Sender
 }
 
 #[test]
-fn every_request_of_a_shard_is_sent_by_somebody() {
+fn every_shard_request_has_a_sender() {
     let request = |kind: &str| {
         let found = REQUESTS.iter().find(|(of, _)| *of == kind);
         found.expect("it is in the list").1.to_owned()

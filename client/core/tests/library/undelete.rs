@@ -71,7 +71,7 @@ async fn every_version_of_a_file_can_be_read_and_brought_back() {
 }
 
 #[tokio::test]
-async fn a_removed_tree_comes_back_whole() {
+async fn undelete_restores_a_whole_tree() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let a = client.make_directory(ROOT, &name("a"), NEW).await.unwrap();
@@ -135,7 +135,7 @@ async fn a_removed_tree_comes_back_whole() {
 }
 
 #[tokio::test]
-async fn what_is_in_the_way_is_reported_and_the_rest_comes_back() {
+async fn undelete_reports_conflicts_and_restores_the_rest() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let a = client.make_directory(ROOT, &name("a"), NEW).await.unwrap();
@@ -176,7 +176,7 @@ async fn undelete_path(client: &Client, path: &str) -> Result<InodeId, ClientErr
 }
 
 #[tokio::test]
-async fn a_file_comes_back_from_the_former_directories_of_its_path() {
+async fn undelete_finds_a_file_in_former_directories_of_its_path() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let a = client.make_directory(ROOT, &name("a"), NEW).await.unwrap();
@@ -209,7 +209,7 @@ async fn a_file_comes_back_from_the_former_directories_of_its_path() {
 }
 
 #[tokio::test]
-async fn a_marker_hides_a_file_until_it_is_discarded() {
+async fn marker_hides_a_file_until_discarded() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let (dir, f) = (ROOT, name("f"));

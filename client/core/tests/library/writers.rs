@@ -28,7 +28,7 @@ async fn transients(client: &Client) -> Vec<TransientInfo> {
 }
 
 #[tokio::test]
-async fn what_was_written_can_be_read_before_it_is_linked() {
+async fn written_bytes_are_readable_before_publish() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let bytes = noise(45 * MIB, 9);
@@ -66,7 +66,7 @@ async fn what_was_written_can_be_read_before_it_is_linked() {
 }
 
 #[tokio::test]
-async fn sync_waits_for_extents_that_are_full_and_tells_of_their_failure() {
+async fn sync_waits_for_full_extents_and_reports_their_failure() {
     let mut cluster = Cluster::start();
     let client = cluster.client().await;
     let late = Duration::from_millis(700);
@@ -138,7 +138,7 @@ async fn holes_take_no_space() {
 }
 
 #[tokio::test]
-async fn a_writer_that_goes_leaves_nothing() {
+async fn dropped_writer_leaves_no_file() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     let mut scrapped = client.create(ROOT, NEW, "scrapped");
@@ -166,7 +166,7 @@ async fn a_writer_that_goes_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn a_refused_link_can_be_tried_by_another_name_and_replacing_is_atomic() {
+async fn refused_publish_can_retry_another_name_and_replace_is_atomic() {
     let cluster = Cluster::start();
     let client = cluster.client().await;
     put(&client, ROOT, "taken", b"old").await;

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_tell_the_upload_and_the_part() {
+    fn file_names_encode_upload_and_part() {
         let id = UploadId::new(ShardId(0xab));
         assert_eq!(id.to_string().parse(), Ok(id));
         assert_eq!(parse_name(&id.name().unwrap()), Some((id, None)));

@@ -31,7 +31,7 @@ async fn store(client: &Client, name: &str) -> EggsStore {
 
 /// One cluster for all: starting it takes longer than most of these.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_object_store_on_a_cluster() {
+async fn object_store_passes_its_suite_on_a_cluster() {
     let cluster = small_cluster::SmallCluster::start();
     let client = cluster.client().await;
     suite::the_suite_of_the_trait_passes(&client).await;

@@ -104,7 +104,7 @@ fn python() -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_of_s3_on_a_cluster() {
+async fn s3_clients_work_against_a_cluster() {
     let cluster = SmallCluster::start();
     let client = cluster.client().await;
     let new = NewAttributes {

@@ -146,7 +146,7 @@ fn without_quotas_no_shard_is_asked() {
 }
 
 #[test]
-fn knowledge_expires() {
+fn cached_quota_use_expires() {
     use QuotaVerdict::{Exceeds, Fits};
     let (mut tree, mut view) = (SmallTree::new(), QuotaView::default());
     let quotas = [quota(dir(1), 60), quota(dir(9), 5)];
@@ -165,7 +165,7 @@ fn knowledge_expires() {
 }
 
 #[test]
-fn a_move_adds_only_to_quotas_that_it_enters() {
+fn move_charges_only_entered_quotas() {
     use QuotaVerdict::{Exceeds, Fits};
     let (mut tree, mut view) = (SmallTree::new(), QuotaView::default());
     tree.bytes = [(dir(1), 55), (dir(9), 3)].into();

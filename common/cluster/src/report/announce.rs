@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refused_program_says_what_to_install() {
+    fn refusal_names_the_version_to_install() {
         let end = |oldest, newest| {
             let levels = LevelRange {
                 oldest: FeatureLevel(oldest),

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_ends_only_if_it_has_no_disk_of_its_own() {
+    fn process_exits_only_without_a_disk_of_its_own() {
         use LocationVerdict::{Granted, Waits};
         let node = NodeId::new(ProcessRole::Blocks, 0);
         let address = String::new();

@@ -47,7 +47,7 @@ fn apply(store: &mut MemoryStore, commands: Vec<Command>) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_retry_gets_the_first_reply_and_changes_nothing() {
+fn retry_gets_the_first_reply_without_effect() {
     let mut store = MemoryStore::default();
     let first = apply(&mut store, vec![command(10, Some(1), 0)]);
     let before = store.clone();
@@ -90,7 +90,7 @@ fn log_time_never_runs_backwards() {
 }
 
 #[test]
-fn batches_do_not_matter() {
+fn batching_does_not_change_the_result() {
     let step = |n: u64| if n < 60 { 1 } else { REPLY_MS / 40 }; // later on, replies are forgotten
     let commands: Vec<_> = (0..240u64)
         .map(|n| {
@@ -150,7 +150,7 @@ fn replies_are_remembered_for_their_time_and_not_for_ever() {
 
 /// After a long rest nothing is left but what comes then.
 #[test]
-fn a_leap_of_time_forgets_everything() {
+fn time_jump_expires_all_replies() {
     let mut store = MemoryStore::default();
     for n in 0..100 {
         apply(&mut store, vec![command(n, Some(n), 0)]);

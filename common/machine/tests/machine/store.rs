@@ -7,12 +7,12 @@ use std::ops::ControlFlow;
 use eggs_machine::{Scan, ScanDirection, StoreRead};
 
 #[test]
-fn memory_store() {
+fn memory_store_passes_conformance() {
     check_store(&mut MemoryStore::default(), [Table(16), Table(255)]);
 }
 
 #[test]
-fn overlay_over_nothing() {
+fn overlay_on_an_empty_store_passes_conformance() {
     let base = MemoryStore::default();
     check_store(&mut Overlay::new(&base), [Table(16), Table(17)]);
 }
@@ -72,7 +72,7 @@ fn dump(
 proptest! {
     /// Reading through overlays is reading what committing them would give.
     #[test]
-    fn an_overlay_shows_what_a_commit_would(
+    fn overlay_reads_match_committed_state(
         base in writes(), first in writes(), dropped in spans(), second in writes(),
         from in prop::collection::vec(0u8..3, 0..3),
         until in prop::option::of(prop::collection::vec(0u8..3, 0..3)),

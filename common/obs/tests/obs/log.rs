@@ -45,7 +45,7 @@ fn log_of(format: &str, filter: &str) -> String {
 }
 
 #[test]
-fn one_line_per_event_without_colours() {
+fn log_has_one_line_per_event_without_colours() {
     let log = log_of("text", "");
     assert!(!log.contains('\x1b'), "{log}");
     let line = |part: &str| log.lines().find(|l| l.contains(part)).map(str::to_owned);

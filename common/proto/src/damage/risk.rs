@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decommissioned_disk_counts_until_it_falls_silent() {
+    fn decommissioned_disk_counts_until_silent() {
         let mut map = map_of(&[1, 2, 3, 4]);
         map.services[0].state = ServiceState::Decommissioned;
         assert_eq!(spare(&map, 1, "..."), None);

@@ -19,7 +19,7 @@ fn entry() -> EntryName {
 }
 
 #[test]
-fn finding_codes() {
+fn finding_codes_are_pinned() {
     let mut text = String::new();
     for (number, code) in FindingCode::ALL.iter().enumerate() {
         assert_eq!(bytes_of(code), [u8::try_from(number).unwrap()]);
@@ -70,7 +70,7 @@ fn finding_codes() {
 }
 
 #[test]
-fn repairs() {
+fn fixes_are_pinned() {
     let (shard, from) = (ShardId(1), RecountFrom::Here);
     pin!(
         ShardRepair[
@@ -165,7 +165,7 @@ fn repairs() {
 }
 
 #[test]
-fn pages() {
+fn pages_are_pinned() {
     pin!(
         OwnerKey[Current, Snapshot],
         [

@@ -9,7 +9,7 @@ use crate::values::extent;
 use crate::{bytes_of, hex};
 
 #[test]
-fn files_and_policies() {
+fn files_and_policies_are_pinned() {
     pin!(
         InodeKind[Directory, File, Symlink],
         [InodeKind::Directory, InodeKind::File, InodeKind::Symlink],
@@ -107,7 +107,7 @@ fn files_and_policies() {
 }
 
 #[test]
-fn connections() {
+fn connection_messages_are_pinned() {
     pin!(
         PeerRole[Client, Server],
         [PeerRole::Client, PeerRole::Server],
@@ -140,7 +140,7 @@ fn connections() {
 }
 
 #[test]
-fn steps_of_a_trace() {
+fn trace_steps_are_pinned() {
     let step = TraceStep {
         depth: 0,
         name: "a".into(),
@@ -164,7 +164,7 @@ fn steps_of_a_trace() {
 }
 
 #[test]
-fn numbers_that_are_no_message() {
+fn protocol_constants_are_pinned() {
     let kinds = (0..=u16::MAX).map(|number| (number, MessageKind::from_u16(number)));
     let text: Vec<String> = kinds
         .filter(|(_, kind)| *kind != MessageKind::Unknown)

@@ -8,7 +8,7 @@ use crate::values::{BLOCK, FACTS, FILE, SERVICE, TAG};
 use crate::{bytes_of, hex};
 
 #[test]
-fn blocks() {
+fn block_messages_are_pinned() {
     let (service, block) = (SERVICE, BLOCK);
     pin!(
         BlockRequest[Write, Read, Erase, Check, List, Report, Damaged, Locate, Describe, StoreForwards, ReadForwards],

@@ -21,7 +21,7 @@ pub fn status() -> DataStatus {
 }
 
 #[test]
-fn data_news() {
+fn data_news_is_pinned() {
     let damage = ShardDamage {
         unreadable: 1,
         endangered: 2,
@@ -69,7 +69,7 @@ fn data_news() {
 }
 
 #[test]
-fn file_stages() {
+fn file_stages_are_pinned() {
     let place = EntryName {
         dir: DIR,
         name: name(),

@@ -6,7 +6,7 @@ use expect_test::expect;
 use crate::{bytes_of, hex};
 
 #[test]
-fn identities() {
+fn identities_are_pinned() {
     pin!(
         AccessRight[Read, Write],
         [AccessRight::Read, AccessRight::Write],

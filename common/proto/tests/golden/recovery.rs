@@ -59,7 +59,7 @@ pub fn last_known() -> LastKnown {
 }
 
 #[test]
-fn recovery_steps() {
+fn recovery_steps_are_pinned() {
     let (node, address) = (NODE, "a:1".into());
     pin!(
         RecoveryStep[Present, Survey, Prepare, Finish],

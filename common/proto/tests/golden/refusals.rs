@@ -6,7 +6,7 @@ use expect_test::expect;
 use crate::{bytes_of, hex};
 
 #[test]
-fn refusals() {
+fn refusals_are_pinned() {
     let problem = ExtentProblem::NotAtEnd;
     let argument = InvalidArgument::Encoding;
     pin!(

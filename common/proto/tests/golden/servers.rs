@@ -22,7 +22,7 @@ use crate::{bytes_of, hex};
 use eggs_proto::settings::{AuditScope, SettingChange};
 
 #[test]
-fn cdc() {
+fn cdc_messages_are_pinned() {
     let entry = || EntryName {
         dir: DIR,
         name: name(),
@@ -122,7 +122,7 @@ fn members() -> GroupMembers {
 }
 
 #[test]
-fn replicas() {
+fn replica_messages_are_pinned() {
     let node = NodeId::new(ProcessRole::Shard, 3);
     let group = GroupId(1);
     pin!(
@@ -362,7 +362,7 @@ fn activity() -> ActivityReport {
 }
 
 #[test]
-fn registry() {
+fn registry_messages_are_pinned() {
     let node = NodeId::new(ProcessRole::Blocks, 1);
     let registration = ServiceRegistration {
         service: SERVICE,

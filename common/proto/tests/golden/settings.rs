@@ -56,7 +56,7 @@ pub fn all_settings() -> ClusterSettings {
 }
 
 #[test]
-fn changes_of_settings() {
+fn setting_changes_are_pinned() {
     pin!(
         WorkKind[Repair, Balance, Scrub, Collect, Convert],
         WorkKind::ALL,

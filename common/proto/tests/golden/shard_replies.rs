@@ -20,7 +20,7 @@ use crate::values::{
 use crate::{bytes_of, hex};
 
 #[test]
-fn shard_replies() {
+fn shard_replies_are_pinned() {
     let (more, name) = (true, name());
     let info = DirectoryInfo {
         attributes: ATTRIBUTES,
@@ -186,7 +186,7 @@ fn shard_replies() {
 }
 
 #[test]
-fn parts_of_shard_messages() {
+fn shard_message_parts_are_pinned() {
     pin!(
         ShardRequest[Query, Change, Lease, AwaitRecall],
         [

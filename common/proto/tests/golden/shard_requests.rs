@@ -29,7 +29,7 @@ use crate::values::{
 use crate::{bytes_of, hex};
 
 #[test]
-fn shard_queries() {
+fn shard_queries_are_pinned() {
     let (after, limit) = (None, 1);
     let cursor = DirectoryCursor {
         hash: NameHash(27),
@@ -103,7 +103,7 @@ fn shard_queries() {
 }
 
 #[test]
-fn what_is_published_and_how() {
+fn publications_are_pinned() {
     let (dir, of) = (DIR, FILE);
     let replace = Replace::Never;
     let proofs = ExtentProofs {
@@ -144,7 +144,7 @@ fn what_is_published_and_how() {
 }
 
 #[test]
-fn shard_changes() {
+fn shard_changes_are_pinned() {
     let (file, dir, cookie, transaction) = (FILE, DIR, COOKIE, TRANSACTION);
     let replace = Replace::Files;
     let new_extent = NewExtent {
@@ -427,7 +427,7 @@ fn terms() -> DraftTerms {
 }
 
 #[test]
-fn parts_of_commits_drafts_and_locks() {
+fn commit_draft_and_lock_parts_are_pinned() {
     let base = ATTRIBUTES.content();
     pin!(
         ContentChange[Append, Extend, Replace],

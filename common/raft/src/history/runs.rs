@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_store_lacks_lost_batches_however_far_it_counts() {
+    fn reset_is_detected_at_any_later_batch_count() {
         let mut runs = StoreRuns::default();
         assert!(!runs.contains(0, at(7, 1)));
         runs.begin(7, 0);

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stamp_comes_back_and_a_cut_one_does_not() {
+    fn stamp_round_trips_and_a_truncated_one_is_rejected() {
         let stamp = RequestStamp {
             from: NodeId::new(ProcessRole::Shard, 1),
             to: NodeId::new(ProcessRole::Shard, 2),

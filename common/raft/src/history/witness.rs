@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reset_store_ends_its_process_before_it_takes_part() {
+    fn reset_store_stops_its_process_before_participation() {
         let witness = started();
         sync(&witness, 11); // a start may write by itself
         assert_eq!(witness.check(STALE, None), Intact);

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silence_is_answered_with_silence_for_a_while() {
+    fn leader_pauses_messages_to_a_silent_peer() {
         let reachability = PeerReachability::new(Timing {
             heartbeat_ms: 10,
             election_ms_min: 50,

@@ -59,7 +59,7 @@ fn request(term: u64) -> VoteRequest<crate::types::TypeConfig> {
 }
 
 #[tokio::test]
-async fn votes_at_once_when_pristine_and_after_a_silence_when_not() {
+async fn only_a_pristine_replica_votes_without_a_pause() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path()).await;
     let answer = ask(&node, &PeerRequest::Vote(request(50))).await;
@@ -96,7 +96,7 @@ fn nothing_new(term: u64) -> PeerRequest {
 }
 
 #[tokio::test]
-async fn a_replica_that_takes_something_keeps_its_state() {
+async fn append_in_progress_prevents_reclaim() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path()).await;
     let replica = node.group(GROUP).unwrap().replica;
@@ -132,7 +132,7 @@ async fn a_replica_that_takes_something_keeps_its_state() {
 }
 
 #[tokio::test]
-async fn a_group_that_is_not_here_says_so() {
+async fn request_for_an_unhosted_group_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let node = start(dir.path()).await;
     let request = PeerRequest::PreVote(request(2)).encode();

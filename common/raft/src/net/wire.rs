@@ -307,7 +307,7 @@ mod tests {
     const ME: NodeId = NodeId::new(ProcessRole::Shard, 1);
 
     #[test]
-    fn questions_come_back_and_nonsense_does_not() {
+    fn requests_round_trip_and_garbage_is_rejected() {
         let (one, two) = (Bytes::from_static(b"one"), Bytes::from_static(b""));
         let body = encode_requests(ME, [(GroupId(1), &one), (GroupId(700), &two)].into_iter());
         let read = decode_requests(ME, &body).unwrap();
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_meant_does_not_answer() {
+    fn misdirected_frame_is_refused() {
         let other = NodeId::new(ProcessRole::Shard, 2);
         let body = encode_requests(ME, [(GroupId(1), &Bytes::new())].into_iter());
         let read = decode_requests(other, &body);
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_come_back() {
+    fn responses_round_trip() {
         let body = encode_answers(&[PeerResponse::VotesPaused, PeerResponse::CheckpointNext]);
         let answers = decode_answers(&body).unwrap();
         assert!(matches!(

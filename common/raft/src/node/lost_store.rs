@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_store_that_is_gone_is_told_from_one_that_has_not_begun() {
+    fn lost_store_is_distinguished_from_a_new_one() {
         let dir = tempfile::tempdir().unwrap();
         let (dir, store) = (dir.path(), dir.path().join(STORE));
         assert!(!is_gone(dir), "new");

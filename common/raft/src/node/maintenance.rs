@@ -237,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logs_are_large_beyond_their_share_of_what_all_may_have() {
+    fn large_log_threshold_divides_the_total_budget() {
         let limits = Limits {
             checkpoint_bytes: 100,
             logs_bytes: 300,
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_purged_when_it_is_long_or_large_and_that_is_worth_a_checkpoint() {
+    fn long_or_large_log_is_purged_if_worth_a_checkpoint() {
         let limits = Limits {
             checkpoint_entries: 1600,
             ..Limits::default()

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_has_left_when_it_is_decided_and_nothing_came_later() {
+    fn replica_has_left_only_without_later_membership_changes() {
         let with = |version| members(version, &[0, 1, 2], &[]);
         let without = |version| members(version, &[1, 2, 3], &[]);
         let learner = |version| members(version, &[1, 2, 3], &[0]);

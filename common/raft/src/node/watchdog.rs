@@ -159,13 +159,13 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_keeps_pace_is_never_late() {
+    fn replica_that_keeps_up_is_never_late() {
         assert_eq!(late_rounds(|round| round * 100 - 1), [0; 0]);
         assert_eq!(late_rounds(|round| round.saturating_sub(9) * 100), [0; 0]);
     }
 
     #[test]
-    fn a_replica_is_late_until_it_has_caught_up() {
+    fn replica_is_late_until_caught_up() {
         let returning = |round: u64| match round {
             ..20 => 0,
             20..40 => (round - 19) * 190,

@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn contentment_needs_a_live_process_and_word_of_this_term() {
+    fn follower_stays_quiet_only_with_a_live_leader_of_its_term() {
         let heard = |term, s| Some((term, Duration::from_secs(s)));
         for (quiesced_in, heard, expected) in [
             (None, None, ElectionPolicy::RunTimer),
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_heir_comes_first_and_then_everybody() {
+    fn successor_campaigns_before_other_replicas() {
         let suspect = |ms| PeerStatus::Suspect {
             since: Duration::from_millis(ms),
         };

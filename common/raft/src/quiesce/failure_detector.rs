@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_suspicious_and_an_answer_ends_it() {
+    fn silence_raises_suspicion_and_an_answer_clears_suspicion() {
         let (mut detector, begin) = watching();
         assert_eq!(detector.status(PEER), PeerStatus::Unknown);
         detector.answered(PEER, detector.now(), 7);
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_answers_lengthen_the_tolerated_silence_and_quick_ones_restore_it() {
+    fn silence_tolerance_follows_the_round_trip_time() {
         let (mut detector, begin) = watching();
         pass(&mut detector, begin, 400);
         detector.answered(PEER, Duration::ZERO, 7);
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_stopped_suspects_nobody_for_it() {
+    fn own_pause_raises_no_suspicion() {
         let (mut detector, begin) = watching();
         detector.answered(PEER, detector.now(), 7);
         detector.look(begin + 60_000 * MS);
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn one_lost_connection_is_nothing_and_two_are_suspicious() {
+    fn suspicion_needs_two_lost_connections() {
         let (mut detector, _) = watching();
         detector.answered(PEER, detector.now(), 7);
         detector.failed(PEER);

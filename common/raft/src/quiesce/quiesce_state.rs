@@ -253,7 +253,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn rests_only_when_idle_and_wakes_once() {
+    async fn group_quiesces_only_when_idle_and_wakes_once() {
         let idle = Duration::from_millis(100);
         let quiesce_state = QuiesceState::new();
         quiesce_state.touch();
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dispute_of_another_term_says_nothing() {
+    fn dispute_of_another_term_is_ignored() {
         let quiesce_state = QuiesceState::new();
         quiesce_state.quiesce_follower(4);
         quiesce_state.dispute(3);

@@ -102,7 +102,7 @@ async fn a_leader_that_stops_alone_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn pulses_dispute_what_is_not_so() {
+async fn probe_disputes_false_quiesce_claims() {
     let (dir, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::default());
     let nodes = start(&network, dir.path()).await;
     let groups = replicas(&nodes, 0);
@@ -134,7 +134,7 @@ async fn pulses_dispute_what_is_not_so() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn whoever_rests_deposes_nobody() {
+async fn quiesced_follower_refuses_to_depose_its_leader() {
     let (dir, network) = (tempfile::tempdir().unwrap(), MemoryNetwork::default());
     let nodes = start(&network, dir.path()).await;
     let groups = replicas(&nodes, 0);

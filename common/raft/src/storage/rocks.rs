@@ -242,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn logs_wait_for_all_their_files_however_large_they_are() {
+    fn log_compaction_waits_for_the_file_count_at_any_size() {
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits {
             log_buffer_bytes: 1 << 20,
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_that_rots_is_told_apart() {
+    fn table_corruption_is_recognized() {
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits::default();
         let open = || {

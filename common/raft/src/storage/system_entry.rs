@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn orders_are_told_from_commands() {
+    fn system_entries_are_distinguished_from_commands() {
         const { assert!(BATCH_COMMANDS_MAX < u32::MAX as usize) };
         let order = SystemEntry::RestorePart {
             restore: 7,

@@ -69,7 +69,7 @@ impl StoreBuilder<TypeConfig, GroupLog, GroupMachine, tempfile::TempDir> for Tes
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn openraft_suite() {
+async fn openraft_suite_passes() {
     Suite::test_all(TestStores).await.unwrap();
 }
 
@@ -127,7 +127,7 @@ pub(crate) fn open_state(dir: &std::path::Path) -> Arc<StateDb> {
 
 /// An older program opens the tables of a newer one as long as they are empty.
 #[test]
-fn unknown_tables_are_refused_by_name_once_they_have_rows() {
+fn unknown_tables_with_rows_are_refused_by_name() {
     let dir = tempfile::tempdir().unwrap();
     let older = || {
         let limits = Limits::default();
@@ -152,7 +152,7 @@ fn unknown_tables_are_refused_by_name_once_they_have_rows() {
 }
 
 #[test]
-fn the_state_store_is_a_store() {
+fn state_store_passes_conformance() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     // Groups with neighbouring numbers, whose keys must stay invisible.
@@ -201,7 +201,7 @@ fn many_keys_are_found_in_files_and_in_any_order() {
 }
 
 #[test]
-fn a_view_is_of_the_moment_of_its_first_read() {
+fn view_is_fixed_at_its_first_read() {
     let dir = tempfile::tempdir().unwrap();
     let (state, group) = (open_state(dir.path()), GroupId(7));
     let direct = Direct {

@@ -87,7 +87,7 @@ fn search(first: u64, end: Instant) -> Result<Stats, String> {
 }
 
 #[test]
-fn nothing_that_was_acknowledged_is_lost() {
+fn crashes_lose_no_acknowledged_entry() {
     let seconds = number("CRASH_SECONDS").unwrap_or(30);
     let end = Instant::now() + Duration::from_secs(seconds);
     // A longer search continues after the seeds of the last one.
@@ -145,7 +145,7 @@ fn purged_before_flush_is_caught() {
 }
 
 #[test]
-fn a_flush_that_leaves_out_what_is_pending_is_caught() {
+fn flush_that_omits_buffered_writes_is_caught() {
     is_caught(Bug::FlushedWithoutPending);
 }
 

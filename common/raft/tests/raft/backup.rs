@@ -76,7 +76,7 @@ async fn pieces(node: &Arc<Node>, pin: u64) -> Vec<(PieceId, Vec<u8>)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_kept_does_not_change_and_pieces_are_mostly_the_same_again() {
+async fn pinned_state_is_stable_and_later_pins_reuse_most_pieces() {
     let cluster = Cluster::start(3, 2).await;
     for n in 0..40 {
         let names: Vec<_> = (0..200)
@@ -121,7 +121,7 @@ async fn step(cluster: &Cluster, group: GroupId, restore: u64, step: RestoreStep
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_empty_group_is_filled_and_no_other() {
+async fn restore_fills_only_an_empty_group() {
     let limits = Limits {
         checkpoint_entries: 8,
         kept_entries: 2,

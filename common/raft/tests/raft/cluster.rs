@@ -8,7 +8,7 @@ use eggs_raft::{Limits, ProposeError, ReadError};
 use crate::common::{self, Cluster, TIMING, command, counter, eventually, node_id, sum, within};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn proposes_and_reads() {
+async fn proposed_commands_are_readable() {
     let cluster = Cluster::start(3, 2).await;
     assert_eq!(cluster.add(0, "a").await, 1);
     assert_eq!(cluster.add(0, "a").await, 2);
@@ -40,7 +40,7 @@ async fn proposes_and_reads() {
 }
 
 #[tokio::test]
-async fn works_on_one_thread() {
+async fn cluster_works_on_one_thread() {
     let cluster = Cluster::start(3, 4).await;
     for group in 0..4 {
         assert_eq!(cluster.add(group, "a").await, 1);
@@ -49,7 +49,7 @@ async fn works_on_one_thread() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_of_one_works_and_comes_back() {
+async fn single_replica_group_survives_a_restart() {
     let mut cluster = Cluster::start(1, 1).await;
     assert_eq!(cluster.add(0, "a").await, 1);
     cluster.crash(0).await;
@@ -59,7 +59,7 @@ async fn a_group_of_one_works_and_comes_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn another_leads_when_the_leader_is_gone_and_nothing_is_lost() {
+async fn failover_loses_no_entry() {
     let mut cluster = Cluster::start(3, 1).await;
     for expected in 1..=20 {
         assert_eq!(cluster.add(0, "a").await, expected);
@@ -239,7 +239,7 @@ async fn leaders_are_spread_and_handed_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_cut_off_answers_nothing() {
+async fn partitioned_leader_serves_no_request() {
     let cluster = Cluster::start(3, 1).await;
     cluster.add(0, "a").await;
     let old = cluster.leader(0).await;
@@ -272,7 +272,7 @@ async fn a_leader_that_was_cut_off_answers_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn limits_are_kept_and_nonsense_is_answered() {
+async fn oversized_and_malformed_requests_are_refused() {
     let cluster = Cluster::start(1, 1).await;
     cluster.add(0, "a").await;
     let group = cluster.group(0, 0);
@@ -297,7 +297,7 @@ async fn limits_are_kept_and_nonsense_is_answered() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_crash_replays_what_the_state_had_not_flushed() {
+async fn restart_replays_unflushed_entries() {
     let limits = Limits {
         checkpoint_entries: 50,
         kept_entries: 10,

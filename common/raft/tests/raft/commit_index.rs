@@ -55,7 +55,7 @@ async fn a_reader_of_a_follower_does_not_wait_for_a_heartbeat() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_last_change_reaches_everybody() {
+async fn last_change_reaches_all_followers() {
     let cluster = Cluster::start(3, 4).await;
     for round in 1..=5 {
         for group in 0..4 {

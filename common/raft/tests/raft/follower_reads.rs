@@ -24,7 +24,7 @@ async fn read_at_last(group: &Group) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_replica_sees_what_was_answered_before() {
+async fn every_replica_sees_acknowledged_writes() {
     let cluster = Cluster::start(3, 2).await;
     cluster.add(0, "a").await;
     for _ in 0..100 {
@@ -84,7 +84,7 @@ async fn followers_keep_up_with_writers() {
 
 /// On one thread, all reads wait before the first answer arrives.
 #[tokio::test]
-async fn reads_that_wait_share_a_question() {
+async fn waiting_reads_use_one_read_index_request() {
     let cluster = Cluster::start(3, 1).await;
     cluster.add(0, "a").await;
     let follower = (cluster.leader(0).await + 1) % 3;
@@ -103,7 +103,7 @@ async fn reads_that_wait_share_a_question() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_without_its_leader_answers_nothing() {
+async fn follower_without_a_leader_serves_no_read() {
     let cluster = Cluster::start(3, 1).await;
     cluster.add(0, "a").await;
     let leader = cluster.leader(0).await;
@@ -127,7 +127,7 @@ async fn a_follower_without_its_leader_answers_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_of_a_deposed_leader_answers_nothing() {
+async fn follower_of_a_deposed_leader_serves_no_read() {
     let cluster = Cluster::start(5, 1).await;
     cluster.add(0, "a").await;
     let old = cluster.leader(0).await;

@@ -23,7 +23,7 @@ async fn read(group: &Group, deadline: Instant) -> Result<u64, ReadError> {
 /// A leadership transfer does not wait for the lease. The old leader still has a valid one, and is
 /// not told that its term has ended.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_handed_over_answers_nothing_old() {
+async fn former_leader_serves_no_stale_read() {
     let cluster = Cluster::start_with(3, 1, Limits::default(), LONG).await;
     for round in 1..=3 {
         let old = cluster.leader(0).await;
@@ -56,7 +56,7 @@ async fn a_leader_that_handed_over_answers_nothing_old() {
 
 /// Leadership moves around while clients read from every replica that believes to lead.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_old_is_read_while_leadership_goes_round() {
+async fn leadership_rotation_causes_no_stale_read() {
     let cluster = Cluster::start(3, 1).await;
     cluster.add(0, "a").await;
     let (acknowledged, end) = (Arc::new(AtomicU64::new(1)), within(3_000));

@@ -39,7 +39,7 @@ async fn a_destroyed_replica_is_replaced_under_load_and_redundancy_is_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_change_whose_leader_crashes_is_finished_by_whoever_repeats_it() {
+async fn retry_finishes_a_change_after_a_leader_crash() {
     let mut cluster = Cluster::start(3, 1).await;
     let load = Load::start(cluster.network.clone(), 0);
     let mut spare = cluster.add_node().await;
@@ -92,7 +92,7 @@ async fn a_change_whose_leader_crashes_is_finished_by_whoever_repeats_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_learner_disturbs_nobody_and_is_taken_out() {
+async fn lost_learner_is_harmless_and_removable() {
     let mut cluster = Cluster::start(3, 1).await;
     cluster.add(0, "load").await;
     let lost = cluster.add_node().await;
@@ -169,7 +169,7 @@ async fn a_new_member_gets_a_checkpoint_and_keeps_its_place_over_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_has_left_asks_for_no_votes_until_it_is_back() {
+async fn removed_member_does_not_campaign_until_readmitted() {
     let mut cluster = Cluster::start(3, 1).await;
     cluster.add(0, "load").await;
     let new = cluster.add_node().await;

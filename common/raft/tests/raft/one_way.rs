@@ -5,7 +5,7 @@ use crate::common::{self, Cluster, eventually, node_id};
 /// Without a countermeasure, a leader that receives no responses would lead forever and serve no
 /// requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_hears_nobody_is_replaced_and_comes_back() {
+async fn deaf_leader_is_replaced_and_rejoins() {
     let cluster = Cluster::start(3, 4).await;
     for group in 0..4 {
         assert_eq!(cluster.add(group, "a").await, 1);

@@ -56,7 +56,7 @@ async fn leads_most(cluster: &Cluster) -> (u32, Vec<u16>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resting_group_is_woken_by_an_order() {
+async fn system_entry_wakes_a_quiesced_group() {
     let cluster = resting().await;
     for (id, group) in (0..GROUPS).enumerate() {
         let leader = cluster.leader(group).await;
@@ -72,7 +72,7 @@ async fn a_resting_group_is_woken_by_an_order() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resting_group_is_silent_and_keeps_its_leader() {
+async fn quiesced_group_is_silent_and_keeps_its_leader() {
     let cluster = resting().await;
     let before = terms(&cluster);
     let frames = cluster.network.frames();
@@ -88,7 +88,7 @@ async fn a_resting_group_is_silent_and_keeps_its_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn changes_and_repeated_reads_wake_it() {
+async fn changes_and_repeated_reads_wake_a_group() {
     let cluster = resting().await;
     let before = terms(&cluster);
     for group in 0..GROUPS {
@@ -158,7 +158,7 @@ async fn led_by(cluster: &Cluster, groups: &[u16]) -> Vec<u32> {
 /// A leader that was paused or partitioned is deposed. It answers no reads, even before it learns
 /// of its successor.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resting_leader_that_is_cut_off_is_replaced_and_never_answers_stale() {
+async fn partitioned_quiesced_leader_is_replaced_without_stale_reads() {
     let cluster = resting().await;
     let (old, led) = leads_most(&cluster).await;
     let others = [(old + 1) % 3, (old + 2) % 3];
@@ -195,7 +195,7 @@ async fn a_resting_leader_that_is_cut_off_is_replaced_and_never_answers_stale() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resting_leader_that_hears_nobody_is_replaced() {
+async fn deaf_quiesced_leader_is_replaced() {
     let cluster = resting().await;
     let (deaf, led) = leads_most(&cluster).await;
     let others = [(deaf + 1) % 3, (deaf + 2) % 3];
@@ -215,7 +215,7 @@ async fn a_resting_leader_that_hears_nobody_is_replaced() {
 /// A follower that alone loses contact to the leader does not depose it, and follows again
 /// afterwards.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_loses_its_leader_alone_deposes_nobody() {
+async fn isolated_follower_does_not_depose_the_leader() {
     let cluster = resting().await;
     let (leader, led) = leads_most(&cluster).await;
     let (alone, before) = ((leader + 1) % 3, terms(&cluster));
@@ -243,7 +243,7 @@ async fn a_follower_that_loses_its_leader_alone_deposes_nobody() {
 
 /// Leaders crash repeatedly while the groups quiesce and wake. Every answered command stays.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_acknowledged_is_lost_between_rest_and_death() {
+async fn crash_around_quiesce_loses_no_acknowledged_entry() {
     let mut cluster = resting().await;
     let mut sum = 1;
     for round in 0..4 {
@@ -268,7 +268,7 @@ async fn nothing_acknowledged_is_lost_between_rest_and_death() {
 /// A leader that has transferred its leadership accepts no proposals. Its followers must not stay
 /// quiesced under it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_heir_that_never_takes_over_is_not_waited_for() {
+async fn election_proceeds_without_a_stalled_successor() {
     let mut cluster = resting().await;
     let from = cluster.leader(3).await;
     let successor = (from + 1) % 3;

@@ -75,7 +75,7 @@ async fn start() -> Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn space_comes_back_and_so_does_the_state() {
+async fn reclaim_frees_space_and_rejoin_restores_the_state() {
     let mut cluster = start().await;
     let new = cluster.add_node().await;
     let leader = cluster.leader(0).await;
@@ -117,7 +117,7 @@ async fn space_comes_back_and_so_does_the_state() {
 
 /// An unreachable voter does not keep the leader from purging entries that it lacks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_hollow_replica_takes_the_place_of_one_that_is_lost() {
+async fn reclaimed_replica_replaces_a_lost_one() {
     let mut cluster = start().await;
     let new = cluster.add_node().await;
     let leader = cluster.leader(0).await;
@@ -135,7 +135,7 @@ async fn a_hollow_replica_takes_the_place_of_one_that_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_is_only_told_that_it_has_left_gives_its_state_away_too() {
+async fn replica_reclaims_after_learning_of_its_removal() {
     let mut cluster = start().await;
     let new = cluster.add_node().await;
     let leader = cluster.leader(0).await;
@@ -156,7 +156,7 @@ async fn who_is_only_told_that_it_has_left_gives_its_state_away_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_still_hears_its_leader_keeps_its_state_whatever_others_say() {
+async fn replica_in_contact_with_its_leader_never_reclaims() {
     let cluster = start().await;
     let leader = cluster.leader(0).await;
     let follower = (leader + 1) % 3;
@@ -176,7 +176,7 @@ async fn who_still_hears_its_leader_keeps_its_state_whatever_others_say() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_that_leave_and_come_back_all_the_time_lose_nothing() {
+async fn repeated_leave_and_rejoin_loses_no_data() {
     let limits = Limits {
         left_kept_ms: 1,
         checkpoint_entries: 50,

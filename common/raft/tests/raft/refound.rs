@@ -28,7 +28,7 @@ async fn add_on(cluster: &Cluster, survivor: u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_or_a_follower_goes_on_alone_and_grows_back() {
+async fn sole_survivor_refounds_and_regrows_the_group() {
     for offset in [0, 1] {
         let mut cluster = Cluster::start(3, 1).await;
         let survivor = (cluster.leader(0).await + offset) % 3;

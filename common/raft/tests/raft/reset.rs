@@ -54,7 +54,7 @@ async fn reset_without_the_newer_node(cluster: &mut Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stale_peer_stops_a_node_that_it_has_seen_further() {
+async fn stale_peer_stops_a_node_that_was_reset() {
     let mut cluster = Cluster::start(3, GROUPS).await;
     add_everywhere(&cluster, "early", 1).await;
     take_snapshot(&mut cluster).await;
@@ -118,11 +118,11 @@ async fn keeps_the_newer_replica(lost: u64, new: u64) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_with_a_longer_lost_history_keeps_it() {
+async fn replica_keeps_a_longer_forked_history() {
     keeps_the_newer_replica(30, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_with_a_shorter_lost_history_keeps_it() {
+async fn replica_keeps_a_shorter_forked_history() {
     keeps_the_newer_replica(2, 30).await;
 }

@@ -58,12 +58,12 @@ async fn is_found_when_altered(which: impl Fn(u32) -> u32) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_that_differs_ends() {
+async fn diverged_follower_exits() {
     is_found_when_altered(|leader| (leader + 1) % 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_differs_ends() {
+async fn diverged_leader_exits() {
     is_found_when_altered(|leader| leader).await;
 }
 
@@ -111,7 +111,7 @@ fn keep_rotting(path: PathBuf) -> tokio::task::JoinHandle<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn files_that_rot_are_found_without_being_read() {
+async fn scrub_detects_corruption_in_unread_files() {
     let cluster = cluster(3).await;
     let load = Load::start(cluster.network.clone(), GROUP);
     let rotting = (cluster.leader(GROUP).await + 1) % 3;
@@ -124,7 +124,7 @@ async fn files_that_rot_are_found_without_being_read() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_only_replica_goes_on() {
+async fn sole_replica_keeps_running() {
     let cluster = cluster(1).await;
     let path = cluster.path(0);
     // Wait for the first file. Without further writes there is no compaction.

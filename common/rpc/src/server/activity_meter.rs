@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_reported_until_it_disconnects_and_a_collector_is_no_client() {
+    fn meter_reports_connected_clients_but_no_collectors() {
         let meter = ActivityMeter::default();
         let report = || meter.take_report(Duration::from_secs(10));
         let payload = |received, sent| PayloadBytes { received, sent };

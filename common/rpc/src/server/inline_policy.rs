@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn after_a_long_one_some_are_apart() {
+    fn slow_inline_request_makes_the_next_ones_spawn() {
         let mut inline_policy = InlinePolicy::default();
         for _ in 0..3 {
             assert!(inline_policy.runs_next_inline());

@@ -259,7 +259,7 @@ async fn panics(mode: RequestMode) {
 }
 
 #[tokio::test]
-async fn stopping_answers_what_is_in_flight() {
+async fn shutdown_answers_requests_in_flight() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
     let held: Vec<_> = (0..20)

@@ -9,7 +9,7 @@ use eggs_rpc::{ClientLimits, Delivery, Reply, RpcError, ServerLimits, test_clust
 use crate::common::{self, LONG, ask, client, serve, until};
 
 #[tokio::test]
-async fn an_answer_comes_back() {
+async fn call_returns_its_reply() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
     let reply = client
@@ -55,7 +55,7 @@ async fn a_payload_in_parts_arrives_in_one_piece() {
 }
 
 #[tokio::test]
-async fn both_roles_are_told_apart() {
+async fn server_distinguishes_peer_roles() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
     let credentials = test_cluster::operator();
@@ -69,7 +69,7 @@ async fn both_roles_are_told_apart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_in_flight_overtake_each_other() {
+async fn concurrent_calls_complete_out_of_order() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
     let address = server.address;
@@ -93,7 +93,7 @@ async fn many_in_flight_overtake_each_other() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn payloads_of_every_size_come_back_whole() {
+async fn payloads_of_every_size_round_trip() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
     let sizes = [
@@ -136,7 +136,7 @@ async fn payloads_of_every_size_come_back_whole() {
 }
 
 #[tokio::test]
-async fn what_exceeds_a_frame_is_refused_at_once() {
+async fn oversized_request_is_refused_at_once() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
     let too_large = [
@@ -236,7 +236,7 @@ async fn a_dropped_call_is_forgotten_and_its_answer_skipped() {
 }
 
 #[tokio::test]
-async fn a_payload_lands_in_parts_that_have_just_room_for_it() {
+async fn payload_fills_parts_of_exact_capacity() {
     let server = serve(ServerLimits::default());
     let client = client(ClientLimits::default());
     let ask = |payload: usize, rooms: &[usize]| {

@@ -157,7 +157,7 @@ async fn a_peer_that_stops_in_the_middle_of_a_frame_is_given_up() {
 }
 
 #[tokio::test]
-async fn places_in_flight_push_back() {
+async fn in_flight_limit_applies_backpressure() {
     let server = serve(ServerLimits {
         in_flight_per_connection: 4,
         ..ServerLimits::default()

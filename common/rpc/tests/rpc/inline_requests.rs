@@ -54,7 +54,7 @@ async fn blocked_inline_requests_delay_no_others() {
 }
 
 #[tokio::test]
-async fn after_one_that_kept_the_thread_others_have_tasks() {
+async fn slow_inline_request_moves_later_ones_to_tasks() {
     let server = serve_with_mode(RequestMode::Inline, ServerLimits::default());
     let (client, address) = (client(ClientLimits::default()), server.address);
     let ask = async |what: &str| ask(&client, address, LONG, what).await.unwrap().body;
@@ -66,7 +66,7 @@ async fn after_one_that_kept_the_thread_others_have_tasks() {
 
 /// A blocked inline request continues after the server stops and its client disconnects.
 #[tokio::test]
-async fn one_that_waits_is_never_cancelled() {
+async fn waiting_inline_request_is_never_cancelled() {
     let server = serve_with_mode(RequestMode::Inline, ServerLimits::default());
     let (client, address) = (client(ClientLimits::default()), server.address);
     let held = tokio::spawn(async move { ask(&client, address, LONG, "hold").await });

@@ -14,7 +14,7 @@ fn names(recorder: &StepRecorder, server: std::net::SocketAddr) -> Vec<(u8, Stri
 }
 
 #[tokio::test]
-async fn the_id_reaches_the_handler_and_steps_come_back() {
+async fn trace_id_reaches_the_handler_and_steps_are_returned() {
     for mode in [RequestMode::Spawned, RequestMode::Inline] {
         let server = serve_with_mode(mode, ServerLimits::default());
         let client = client(ClientLimits::default());

@@ -424,7 +424,7 @@ impl std::fmt::Debug for Brief<'_> {
 }
 
 #[test]
-fn every_history_has_an_order_and_everything_comes_to_rest() {
+fn every_history_is_serializable_and_all_transactions_end() {
     let seeds = match std::env::var("EGGS_SEED") {
         Ok(seed) => {
             let seed: u64 = seed.parse().unwrap();

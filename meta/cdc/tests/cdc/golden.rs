@@ -69,7 +69,7 @@ fn the_bytes_of_a_state_are_pinned() {
 
 /// Loads a stored state while transactions are running. All of them must end as expected.
 #[test]
-fn a_stored_state_goes_on() {
+fn stored_state_loads_and_finishes_its_transactions() {
     let old = load(include_str!("../../../../golden/form-1/cdc.txt"));
     let mut w = everything();
     w.cdc = old.clone();

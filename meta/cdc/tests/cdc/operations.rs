@@ -75,7 +75,7 @@ fn files_and_directories_move() {
 }
 
 #[test]
-fn what_has_the_name_is_replaced_if_it_may() {
+fn rename_replaces_the_target_only_if_permitted() {
     let (mut w, [a, b, c]) = tree();
     let file = w.lookup(&at(a, "file")).unwrap();
     for (from, to) in [(a, c), (c, a)] {
@@ -103,7 +103,7 @@ fn what_has_the_name_is_replaced_if_it_may() {
 }
 
 #[test]
-fn refusals_leave_everything_as_it_was() {
+fn refusals_leave_the_state_unchanged() {
     let (mut w, [a, b, c]) = tree();
     let before: Vec<_> = [ROOT, a, b, c].map(|dir| w.list(dir)).into();
     let cases = [
@@ -144,7 +144,7 @@ fn refusals_leave_everything_as_it_was() {
 }
 
 #[test]
-fn files_and_directories_change_places() {
+fn exchange_swaps_files_and_directories() {
     let (mut w, [a, b, c]) = tree();
     let file = w.lookup(&at(a, "file")).unwrap();
     let other = w.create_file(&at(c, "x")).unwrap();
@@ -197,7 +197,7 @@ fn of_two_exchanges_that_would_make_a_loop_one_is_refused() {
 }
 
 #[test]
-fn a_removed_directory_comes_back() {
+fn undelete_restores_a_removed_directory() {
     let (mut w, [a, b, c]) = tree();
     let version = |w: &World, dir| {
         let found = w.snapshots(dir).into_iter().find(|one| one.owned).unwrap();
@@ -251,7 +251,7 @@ fn a_removed_directory_comes_back() {
 }
 
 #[test]
-fn of_two_who_bring_a_directory_back_one_does() {
+fn one_of_two_concurrent_undeletes_wins() {
     let (mut w, [_, _, c]) = tree();
     w.run(rmdir(at(ROOT, "c"))).unwrap();
     let found = w.snapshots(ROOT).remove(0);
@@ -292,7 +292,7 @@ fn of_two_moves_that_would_make_a_loop_one_is_refused() {
 }
 
 #[test]
-fn a_finished_transaction_leaves_its_outcome_and_that_is_forgotten() {
+fn outcome_of_a_transaction_is_stored_and_expires() {
     let mut w = World::default();
     let id = w.next_id();
     let operation = mkdir(at(ROOT, "a"));
@@ -313,7 +313,7 @@ fn a_finished_transaction_leaves_its_outcome_and_that_is_forgotten() {
 }
 
 #[test]
-fn whoever_waits_too_long_for_a_name_is_refused() {
+fn lock_wait_times_out_with_a_refusal() {
     let (mut w, [a, _, c]) = tree();
     let holder = w.next_id();
     w.begin(holder, rename(at(a, "file"), at(c, "x"), FILES));
@@ -426,7 +426,7 @@ fn a_file_lives_until_its_last_name_in_any_directory_is_collected() {
 }
 
 #[test]
-fn removed_names_of_a_linked_file_come_back() {
+fn undelete_restores_removed_hard_links() {
     let (mut w, [a, b, c]) = tree();
     let file = w.lookup(&at(a, "file")).unwrap();
     for dir in [b, c] {
@@ -452,7 +452,7 @@ fn removed_names_of_a_linked_file_come_back() {
 }
 
 #[test]
-fn a_linked_file_moves_and_two_names_of_it_stay() {
+fn rename_of_a_hard_linked_file_keeps_both_names() {
     let (mut w, [a, b, c]) = tree();
     let file = w.lookup(&at(a, "file")).unwrap();
     w.run(link(file, at(a, "file"), at(b, "x"))).unwrap();

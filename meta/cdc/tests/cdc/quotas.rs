@@ -176,7 +176,7 @@ fn run(seed: u64, knowledge: Knowledge) -> (usize, usize) {
 }
 
 #[test]
-fn verdicts_are_exact_and_old_knowledge_would_be_seen() {
+fn verdicts_are_exact_and_a_stale_cache_is_caught() {
     let sum = |knowledge| {
         let runs = (0..SEEDS).map(|seed| run(seed, knowledge));
         runs.fold((0, 0), |sum, run| (sum.0 + run.0, sum.1 + run.1))
@@ -189,7 +189,7 @@ fn verdicts_are_exact_and_old_knowledge_would_be_seen() {
 }
 
 #[test]
-fn a_charge_is_what_the_change_adds() {
+fn charge_equals_the_growth_of_the_change() {
     for seed in 0..SEEDS {
         let mut forest = Forest::new(seed);
         for _ in 0..STEPS {

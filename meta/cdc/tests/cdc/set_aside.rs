@@ -36,7 +36,7 @@ fn stat(world: &World, inode: InodeId) -> Result<ShardReply, Refusal> {
 }
 
 #[test]
-fn a_draft_becomes_an_old_version_and_nothing_else_changes() {
+fn set_aside_only_turns_the_draft_into_an_old_version() {
     let (mut world, place, old) = replaced_file();
     let before = (stat(&world, place.dir), world.list(place.dir));
     assert_eq!(world.run(set_aside(old, place.clone())), Ok(None));

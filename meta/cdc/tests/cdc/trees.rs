@@ -284,7 +284,7 @@ impl Forest {
 }
 
 #[test]
-fn when_all_is_reported_every_total_is_right() {
+fn totals_are_exact_after_all_reports() {
     for seed in 1..=SEEDS {
         let repeat = format!("repeat with seed {seed}");
         let checked = std::panic::catch_unwind(|| {
@@ -313,7 +313,7 @@ fn when_all_is_reported_every_total_is_right() {
 }
 
 #[test]
-fn a_settled_forest_owes_nothing_and_a_burst_is_one_report() {
+fn settled_trees_send_no_reports_and_a_burst_sends_one() {
     let mut forest = Forest::new(1);
     let dir = forest
         .world
@@ -350,7 +350,7 @@ fn watched_file() -> (Forest, InodeId, EntryName) {
 }
 
 #[test]
-fn a_directory_keeps_watching_a_file_that_returns_while_it_is_being_dropped() {
+fn directory_keeps_watching_a_file_that_returns_during_the_drop() {
     let (mut forest, file, place) = watched_file();
     let (shard, home) = (file.shard(), at(InodeId::ROOT, "f"));
     let away = rename(place.clone(), home.clone(), Replace::Never);

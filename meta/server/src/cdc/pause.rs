@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn who_comes_waits_until_the_end_or_the_deadline() {
+    async fn paused_request_waits_until_the_end_or_its_deadline() {
         let pause = TransactionPause::default();
         let long = || Instant::now() + Duration::from_secs(10);
         assert_eq!(pause.pass(long()).await, PauseGate::Open);

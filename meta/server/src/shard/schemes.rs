@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_root_decides_for_all() {
+    fn only_the_root_policy_sets_the_cluster_schemes() {
         let set =
             |dir, policy| sets_root_policy(&ShardChange::SetPolicy(SetPolicy { dir, policy }));
         let policy = extent(&[(20 << 20, 1, 2)]);

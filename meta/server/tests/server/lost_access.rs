@@ -38,7 +38,7 @@ fn undelete(dir: InodeId, old: &Snapshot, name: EntryName) -> UndeleteFile {
 }
 
 #[tokio::test]
-async fn a_restricted_client_restores_only_where_it_may_write() {
+async fn restricted_client_restores_only_in_writable_directories() {
     let mut c = Cluster::start(1, 1).await;
     let mut removed = Vec::new();
     for name in ["write", "read", "secret"] {

@@ -99,7 +99,7 @@ async fn set(
 }
 
 #[tokio::test]
-async fn files_are_read_as_their_modes_say() {
+async fn reads_obey_file_modes() {
     let mut c = Cluster::start(1, 1).await;
     let mut files = Vec::new();
     for (attributes, is_readable) in [
@@ -141,7 +141,7 @@ async fn files_are_read_as_their_modes_say() {
 }
 
 #[tokio::test]
-async fn a_closed_directory_hides_all_below_it() {
+async fn closed_directory_hides_its_subtree() {
     let mut c = Cluster::start(1, 1).await;
     let public = owned(OTHER, STRANGERS, 0o777);
     let home = mkdir(&mut c, ROOT, "home", owned(OTHER, TEAM, 0o700));
@@ -192,7 +192,7 @@ async fn a_closed_directory_hides_all_below_it() {
 }
 
 #[tokio::test]
-async fn names_change_as_mode_and_sticky_bit_say() {
+async fn name_changes_obey_mode_and_sticky_bit() {
     let mut c = Cluster::start(1, 1).await;
     let mut dirs = Vec::new();
     for (name, mode) in [("closed", 0o755), ("shared", 0o775), ("tmp", 0o1777)] {
@@ -305,7 +305,7 @@ async fn a_writable_file_gets_new_versions_in_a_closed_directory() {
 }
 
 #[tokio::test]
-async fn files_are_written_and_locked_as_their_modes_say() {
+async fn writes_and_locks_obey_file_modes() {
     use LockKind::{Exclusive, Shared};
     let mut c = Cluster::start(1, 0).await;
     let mut files = Vec::new();

@@ -116,7 +116,7 @@ async fn a_full_tree_refuses_files_until_some_are_deleted() {
 }
 
 #[tokio::test]
-async fn directories_count_as_files_and_a_removed_quota_limits_nothing() {
+async fn directories_count_as_files_and_quota_removal_lifts_the_limit() {
     let mut c = Cluster::start(1, 1).await;
     let top = c.mkdir(at(ROOT, "top")).await.unwrap();
     c.set_quotas(vec![

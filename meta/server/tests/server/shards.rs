@@ -25,7 +25,7 @@ fn create_file(name: &str) -> ShardChange {
 }
 
 #[tokio::test]
-async fn files_are_created_linked_and_found_and_nonsense_is_refused() {
+async fn files_are_created_published_and_found_and_bad_requests_refused() {
     let mut c = Cluster::start(3, 0).await;
     let made = c.change(ROOT, create_file("inline")).await.unwrap();
     let ShardReply::Linked(NewDentry { inode, .. }) = made else {
@@ -161,7 +161,7 @@ async fn nonsense_is_refused(c: &mut Cluster) {
 }
 
 #[tokio::test]
-async fn a_directory_or_port_of_another_is_one_clear_sentence() {
+async fn foreign_directory_or_taken_port_fails_with_one_sentence() {
     let mut c = Cluster::start(1, 0).await;
     let taken = eggs_meta_server::ServerConfig {
         dir: c.dir.path().join("other"),

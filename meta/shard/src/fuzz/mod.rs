@@ -319,7 +319,7 @@ fn marks(target: eggs_proto::shard::HealTarget, count: usize) -> C {
 
 /// The fuzz test is only useful if each kind of change sometimes succeeds.
 #[test]
-fn nonsense_often_makes_sense() {
+fn fuzzer_gets_every_kind_of_change_accepted() {
     let seeds: Vec<u64> = (0..30_000).collect();
     let mut accepted = BTreeMap::new();
     for part in seeds.chunks(150) {

@@ -131,7 +131,7 @@ impl Sample {
 }
 
 #[test]
-fn nothing_is_wrong_with_a_sound_state() {
+fn sound_state_has_no_findings() {
     assert_eq!(Sample::new().codes(), []);
     assert_eq!(
         check(ShardId(9), &Bench::of_shard(ShardId(9)).store).unwrap(),
@@ -169,7 +169,7 @@ fn names_are_compared_with_directories() {
 }
 
 #[test]
-fn placeholders_and_detached_directories() {
+fn stray_placeholders_and_detached_directories_are_found() {
     // A free name without a lock, and one reserved for a missing file.
     for target in [
         DentryTarget::Placeholder,
@@ -197,7 +197,7 @@ fn placeholders_and_detached_directories() {
 }
 
 #[test]
-fn names_are_compared_with_what_they_stand_for() {
+fn names_are_compared_with_their_inodes() {
     let mut sample = Sample::new();
     let (small, dir) = (sample.small, sample.dir);
     sample.delete(keys::INODES, &keys::inode(small));
@@ -304,7 +304,7 @@ fn files_are_compared_with_their_extents() {
 }
 
 #[test]
-fn what_is_kept_with_an_inode_is_small_and_all_there_is() {
+fn oversized_or_mixed_inline_content_is_found() {
     let mut sample = Sample::new();
     let (small, big) = (sample.small, sample.big);
     sample.edit_file(small, |file| {
@@ -342,7 +342,7 @@ fn extents_are_well_formed_and_certified() {
 }
 
 #[test]
-fn a_block_is_in_one_place() {
+fn block_with_two_owners_is_found() {
     let mut sample = Sample::new();
     let mut copied = None;
     let (big, transient) = (sample.big, sample.transient);
@@ -424,7 +424,7 @@ fn indexes_are_compared_with_files() {
 }
 
 #[test]
-fn counters_are_compared_with_everything() {
+fn counters_are_compared_with_all_records() {
     let edits: [fn(&mut ShardCounters); 6] = [
         |counters| counters.files += 1,
         |counters| counters.directories -= 1,
@@ -509,7 +509,7 @@ fn sums_of_trees_are_compared_with_names_and_children() {
 /// A cluster from before the sums has no records of them. It keeps working until `fsck` counts
 /// them.
 #[test]
-fn a_state_without_sums_is_served_and_repaired() {
+fn state_without_sums_is_served_and_fixed() {
     let mut sample = Sample::new();
     for table in [keys::TREES, keys::TREE_CHILDREN, keys::TREE_DIRTY] {
         let all = sample.bench.store.iter().filter(|(at, ..)| *at == table);
@@ -566,7 +566,7 @@ fn extended_attributes_belong_to_inodes_and_have_limits() {
 
 /// An audit of a shard that changes between pages must not report false findings.
 #[test]
-fn a_shard_in_use_is_audited_without_false_findings() {
+fn fsck_of_a_busy_shard_has_no_false_findings() {
     let mut sample = Sample::new();
     let dir = sample.dir;
     for n in 0..50 {
@@ -630,7 +630,7 @@ fn forged_cursors_are_refused() {
 }
 
 #[test]
-fn only_servers_repair_and_only_their_own_shard() {
+fn fix_needs_a_server_and_the_right_shard() {
     let mut sample = Sample::new();
     let repair = ShardRepair::Directory { dir: sample.dir };
     let as_client = sample.bench.change(ShardChange::Repair(repair.clone()));
@@ -659,7 +659,7 @@ fn only_servers_repair_and_only_their_own_shard() {
 }
 
 #[test]
-fn what_has_no_name_gets_one() {
+fn orphan_inode_is_adopted() {
     let mut sample = Sample::new();
     let (file, dir) = (sample.small, sample.dir);
     let key = sample.dentry_key(dir, "small");

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_frees_space_always_has_room() {
+    fn changes_that_free_space_are_always_admitted() {
         for space in [Ample, Low, Critical] {
             for origin in [Client, Server] {
                 assert_eq!(admit(Growth::Finishes, origin, space, None), Propose);
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn growth_is_refused_and_steps_get_an_answer_that_holds() {
+    fn low_space_refuses_growth_and_logs_refusals_for_servers() {
         let room = |origin, space| admit(Growth::Grows, origin, space, None);
         assert_eq!(room(Client, Ample), Propose);
         assert_eq!(room(Client, Low), RefuseInLog(MetadataFull));

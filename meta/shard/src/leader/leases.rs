@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn who_makes_others_wait_gets_no_lease_for_longer_and_longer() {
+    fn contended_lease_is_withheld_with_growing_backoff() {
         let mut table = Table::new();
         let mut pause = QUIET_MIN;
         for _ in 0..10 {
@@ -390,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn a_repair_waits_for_all_leases_and_prevents_new_ones() {
+    fn fix_waits_for_all_leases_and_prevents_new_ones() {
         let mut table = Table::new();
         assert!(table.grant(1, DIR).is_some());
         let pending = table.leases.begin(table.now, 2, Touched::Any);

@@ -203,7 +203,7 @@ fn a_change_waits_for_the_drafts_of_other_clients_only() {
 }
 
 #[test]
-fn a_request_waits_for_the_answer_to_a_recall_that_came_after_it() {
+fn request_waits_for_the_answer_to_a_later_recall() {
     let mut b = DraftBench::new();
     let (mut early, waits) = b.lookup();
     let first = b.recalled(None); // the owner begins to poll only now
@@ -249,7 +249,7 @@ fn the_end_of_a_draft_wakes_its_readers() {
 }
 
 #[test]
-fn a_silent_owner_costs_nothing_until_it_polls_or_saves() {
+fn silent_owner_causes_no_wait_until_its_next_poll_or_save() {
     let mut b = DraftBench::new();
     let silent_at = b.now + RECALL;
     let (impatient, _) = b.lookup();

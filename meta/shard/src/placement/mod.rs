@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_block_leaves_of_a_disk_is_no_less_than_the_slack() {
+    fn placement_leaves_the_slack_free() {
         let mut map = map_of(16);
         set_state(&mut map, 6, ServiceState::NoWrite);
         let empty = BTreeSet::new();
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn services_of_earlier_extents_come_first_take_their_domain_and_any_place() {
+    fn placement_prefers_services_of_earlier_extents() {
         let map = map_of(7);
         let sticky = [2, 5].map(BlockServiceId);
         let empty = BTreeSet::new();
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn ailing_disks_get_less_in_small_maps_too_and_so_they_do_within_their_domain() {
+    fn ailing_disks_get_fewer_blocks_in_small_maps_and_within_domains() {
         let mut map = map_of(16);
         let second = |info: &&mut BlockServiceInfo| info.domain.0 == 1;
         map.services

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn one_by_one_and_in_order_draw_alike() {
+    fn sampling_and_full_scan_draw_alike() {
         let mut map = large();
         for info in &mut map.services {
             // Four of eight domains have a tenth of the free space. Two disks of each class are in
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_never_drawn() {
+    fn unfit_services_are_never_drawn() {
         let mut map = large();
         for info in &mut map.services {
             if info.domain.0.is_multiple_of(3) {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn where_it_is_hard_everything_is_looked_at() {
+    fn sampling_gives_up_on_small_or_constrained_maps() {
         let empty = BTreeSet::new();
         let mut random = PlacementRandom::new(&[5; 32]);
         assert_eq!(

@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_takes_longer_gets_less_by_and_by_and_recovers() {
+    fn slow_disk_loses_weight_gradually_and_recovers() {
         let map = map_of(16);
         let mut all = disks(&map);
         let mut watch = DiskWatch::default();
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn without_peers_nobody_is_slow() {
+    fn disk_without_peers_is_never_slow() {
         let map = map_of(3);
         let mut few = disks(&map);
         few[0].pace.writes = took(10_000_000);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_count_while_they_are_recent() {
+    fn only_recent_errors_reduce_the_weight() {
         let map = map_of(16);
         let mut all = disks(&map);
         let mut watch = DiskWatch::default();

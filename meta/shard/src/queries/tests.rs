@@ -44,7 +44,7 @@ fn a_directory_is_listed_page_by_page_in_order_of_hashes() {
 
 /// No two names with the same hash are known. So the test stores names under a common hash.
 #[test]
-fn names_that_share_a_hash_are_listed_once_each_while_others_come_and_go() {
+fn colliding_names_are_listed_once_under_concurrent_changes() {
     let hash = NameHash(5);
     let put = |bench: &mut Bench, text: &str| {
         let record = DentryRecord {
@@ -130,7 +130,7 @@ fn entries_of_other_shards_come_without_attributes() {
 }
 
 #[test]
-fn what_is_asked_of_the_wrong_inode_is_refused() {
+fn query_of_the_wrong_inode_is_refused() {
     let mut bench = Bench::of_shard(ShardId(3));
     let foreign = ShardQuery::Stat { inode: ROOT };
     assert_eq!(bench.query(&foreign), Err(Refusal::WrongShard));

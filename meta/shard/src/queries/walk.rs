@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_walk_passes_what_the_shard_owns_and_no_more() {
+    fn walk_stops_at_the_shard_boundary() {
         let bench = tree();
         for (path, passed) in [
             ("a", 1),
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_ends_the_walk() {
+    fn walk_stops_at_a_missing_name() {
         let bench = tree();
         assert_eq!(walk(&bench, "y"), Err(Refusal::NotFound));
         let (dentries, refusal) = walk(&bench, "a/y/z").unwrap();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_locked_name_ends_the_walk_too() {
+    fn walk_stops_at_a_locked_name() {
         let mut bench = tree();
         let lock = |dir, text| {
             ShardChange::LockDentry(LockDentry {

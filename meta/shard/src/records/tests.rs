@@ -37,7 +37,7 @@ fn check<T: Stored + PartialEq + std::fmt::Debug>(value: &T, expected: Expect) {
 }
 
 #[test]
-fn inodes() {
+fn inode_records_are_pinned() {
     let file = |lifecycle, content| {
         InodeRecord::File(FileRecord {
             attributes: COMMON,
@@ -89,7 +89,7 @@ fn inodes() {
 }
 
 #[test]
-fn names() {
+fn name_records_are_pinned() {
     let dentry = DentryRecord {
         target: DentryTarget::Inode(DIR),
         created: Time(1),
@@ -187,7 +187,7 @@ fn names() {
 }
 
 #[test]
-fn blocks() {
+fn block_records_are_pinned() {
     let facts = BlockFacts {
         service: BlockServiceId(1),
         block: BlockId(2),
@@ -231,7 +231,7 @@ fn blocks() {
 }
 
 #[test]
-fn trees() {
+fn tree_records_are_pinned() {
     let sums = |n| eggs_proto::tree::TreeSums {
         files: n,
         directories: n + 1,
@@ -260,7 +260,7 @@ fn trees() {
 }
 
 #[test]
-fn counters() {
+fn counter_records_are_pinned() {
     let counters = ShardCounters {
         next_inode: 1,
         next_block: 2,
@@ -284,6 +284,6 @@ fn counters() {
 }
 
 #[test]
-fn xattrs() {
+fn xattr_records_are_pinned() {
     check(&XattrRecord(vec![1, 2]), expect!["01020102"]);
 }

@@ -339,7 +339,7 @@ impl RestoreBench {
 }
 
 #[test]
-fn all_files_come_back_after_any_chain_of_moves_conversions_and_appends() {
+fn relink_recovers_all_files_after_any_moves_conversions_and_appends() {
     let (mut steps, mut copies, mut swept) = (0, 0, 0);
     for seed in 0..150 {
         println!("seed {seed}");
@@ -469,7 +469,7 @@ fn more_blocks_with_a_checksum_than_files_lack_are_rivals() {
 }
 
 #[test]
-fn a_sweep_frees_nothing_before_the_restore_or_across_a_relink() {
+fn sweep_frees_no_block_before_the_restore_or_across_a_relink() {
     let mut test = RestoreBench::new();
     let file = test.create(0, SCHEMES[1]);
     let backup = test.bench.store.clone();

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_journal_lists_all_changes_since_a_count_or_says_that_it_cannot() {
+    fn journal_lists_all_changes_since_a_count_or_reports_a_gap() {
         let dir = |number| InodeId::new(InodeKind::Directory, ShardId(0), number);
         let base = MemoryStore::default();
         let mut store = Overlay::new(&base);

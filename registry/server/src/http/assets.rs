@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_page_names_nothing_from_elsewhere() {
+    fn page_loads_no_external_resources() {
         for asset in &ASSETS {
             let without_namespace = asset.body.replace("http://www.w3.org/2000/svg", "");
             assert!(!without_namespace.contains("://"), "{}", asset.path);

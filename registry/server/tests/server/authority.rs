@@ -23,7 +23,7 @@ pub async fn start_registry() -> Replicas {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_block_server_gets_no_keys_and_changes_nothing_of_others() {
+async fn block_server_gets_no_keys_and_cannot_change_other_servers() {
     let replicas = start_registry().await;
     let thief = replicas.client_as(named("blocks99"));
     let mut allowed = Vec::new();

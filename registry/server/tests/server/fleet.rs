@@ -231,7 +231,7 @@ async fn only_operators_see_clients_and_commands(replicas: &Replicas) {
 }
 
 #[tokio::test]
-async fn a_change_costs_each_peer_a_few_bytes_and_fill_levels_reach_only_those_who_ask() {
+async fn map_changes_are_small_and_fill_levels_are_sent_on_request() {
     let replicas = Replicas::start(3).await;
     let client = replicas.client();
     for host in 0..HOSTS + 1 {

@@ -130,7 +130,7 @@ async fn an_empty_cluster_is_down_but_the_process_is_ready() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_reading_and_only_what_there_is() {
+async fn other_methods_and_unknown_paths_are_refused() {
     let replicas = Replicas::start(1).await;
     let address = replicas.http(0);
     for path in ["/", "/api/v1/status", "/nothing"] {

@@ -78,7 +78,7 @@ fn finish(mut child: Child) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_serves_until_it_is_told_to_stop() {
+async fn registry_serves_until_stopped() {
     let dir = TempDir::new().unwrap();
     let options = Options::single();
     let mut fingerprint = None;

@@ -259,7 +259,7 @@ pub fn requests_about(node: NodeId) -> Vec<RegistryRequest> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restricted_client_gets_the_map_and_changes_nothing() {
+async fn restricted_client_reads_the_map_and_cannot_make_changes() {
     let replicas = Replicas::start(1).await;
     let server = replicas.client();
     let elsewhere = InodeId::new(InodeKind::Directory, ShardId(3), 8);
@@ -292,7 +292,7 @@ async fn a_restricted_client_gets_the_map_and_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_renews_its_credential_until_it_is_revoked() {
+async fn client_renews_its_credential_until_revoked() {
     let replicas = crate::authority::start_registry().await;
     // It was issued long ago, and has an hour left.
     let old = ClientIdentity {

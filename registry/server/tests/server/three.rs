@@ -8,7 +8,7 @@ use crate::support::cluster::{announce_all, whole};
 use crate::support::{CALL, PATIENCE, Replicas, http};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_cluster_is_known_whoever_leads() {
+async fn cluster_map_survives_leader_changes() {
     let mut replicas = Replicas::start(3).await;
     let stop = CancellationToken::new();
     announce_all(&replicas.client(), whole(&["blocks12"]), &stop);

@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn neighbours_are_put_together() {
+    fn adjacent_groups_print_as_ranges() {
         let text = |ids: &[u16]| {
             let groups: Vec<GroupId> = ids.iter().copied().map(GroupId).collect();
             runs(&groups).join(", ")

@@ -185,7 +185,7 @@ fn the_remedy_does_not_set_a_root_policy_that_fits_already() {
 }
 
 #[test]
-fn a_step_back_of_the_date_asks_for_a_repair() {
+fn step_back_of_the_date_asks_for_a_fix() {
     const DAY_MS: u64 = 86_400_000;
     let (mut registry, beats) = Registry::healthy();
     let step = |registry: &mut Registry, days: u64| {

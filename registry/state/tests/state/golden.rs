@@ -79,7 +79,7 @@ fn the_bytes_of_a_state_are_pinned() {
 }
 
 #[test]
-fn a_stored_state_goes_on() {
+fn stored_state_loads_and_accepts_commands() {
     let mut new = everything();
     let mut old = everything();
     old.store = load(include_str!("../../../../golden/form-1/registry.txt"));

@@ -16,7 +16,7 @@ fn severity(registry: &Registry) -> Severity {
 }
 
 #[test]
-fn an_empty_registry_says_what_is_missing() {
+fn empty_registry_reports_the_missing_parts() {
     let registry = Registry::new();
     assert_eq!(
         registry.codes(),
@@ -26,7 +26,7 @@ fn an_empty_registry_says_what_is_missing() {
 }
 
 #[test]
-fn a_healthy_cluster_has_nothing_to_say() {
+fn healthy_cluster_has_no_findings() {
     let (mut registry, beats) = Registry::healthy();
     registry.seconds(20, &beats);
     assert_eq!(registry.codes(), Vec::<String>::new());
@@ -34,7 +34,7 @@ fn a_healthy_cluster_has_nothing_to_say() {
 }
 
 #[test]
-fn dead_disks() {
+fn dead_disks_raise_findings() {
     let (mut registry, beats) = Registry::healthy();
     let gone: Vec<NodeId> = (0..2).map(blocks).collect();
     registry.seconds(9, &without(&beats, &gone));
@@ -102,7 +102,7 @@ fn disks_that_are_silent_are_not_full() {
 }
 
 #[test]
-fn dead_replicas() {
+fn dead_replicas_raise_quorum_findings() {
     let (mut registry, beats) = Registry::healthy();
     registry.seconds(9, &without(&beats, &[shard_node(2)]));
     assert_eq!(registry.codes(), ["GROUP_QUORUM_AT_RISK", "NODE_DOWN"]);
@@ -115,7 +115,7 @@ fn dead_replicas() {
 }
 
 #[test]
-fn the_collector_is_missed() {
+fn missing_collector_raises_a_finding() {
     let (mut registry, beats) = Registry::healthy();
     let collector = NodeId::new(ProcessRole::Gc, 0);
     registry.register(support::replica_registration(collector, &[]));
@@ -127,7 +127,7 @@ fn the_collector_is_missed() {
 }
 
 #[test]
-fn errors_on_many_disks_at_once() {
+fn errors_on_many_disks_trigger_the_fence_guard() {
     let (mut registry, mut beats) = Registry::healthy();
     let mut fence = |domains: u32, beats: &mut Vec<Heartbeat>| {
         for beat in beats.iter_mut() {
@@ -152,7 +152,7 @@ fn errors_on_many_disks_at_once() {
 }
 
 #[test]
-fn full_disks() {
+fn full_disks_raise_findings() {
     let (mut registry, mut beats) = Registry::healthy();
     let mut leave = |disks: usize, available_bytes, beats: &mut Vec<Heartbeat>| {
         let of_disks = beats.iter_mut().filter(|beat| !beat.services.is_empty());
@@ -174,7 +174,7 @@ fn full_disks() {
 }
 
 #[test]
-fn every_finding_says_what_and_what_next() {
+fn every_finding_has_a_description_and_a_remedy() {
     let (mut registry, beats) = Registry::healthy();
     registry.seconds(
         9,

@@ -85,7 +85,7 @@ fn metrics_are_found_until_their_process_retires() {
 }
 
 #[test]
-fn what_a_group_has_decided_last_counts() {
+fn latest_membership_of_a_group_wins() {
     let mut registry = registered(0..4);
     accept(&mut registry, reported(5, &[0, 1, 2]));
     assert_eq!(replicas(&registry), [0, 1, 2]);
@@ -114,7 +114,7 @@ fn what_a_group_has_decided_last_counts() {
 }
 
 #[test]
-fn only_who_votes_nowhere_retires_and_nobody_comes_back() {
+fn only_non_voters_retire_and_retirement_is_final() {
     let mut registry = registered(0..4);
     accept(&mut registry, claim(0, 11));
     accept(&mut registry, reported(5, &[0, 1, 2]));
@@ -136,7 +136,7 @@ fn only_who_votes_nowhere_retires_and_nobody_comes_back() {
 }
 
 #[test]
-fn a_recovery_retires_the_lost_and_health_names_them_until_they_are_replaced() {
+fn recovery_retires_lost_processes_and_health_names_them_until_replaced() {
     let mut registry = registered(0..3);
     accept(&mut registry, reported(900, &[0, 1, 2]));
     let lost = |index| LostProcess {

@@ -165,7 +165,7 @@ fn apply(store: &mut MemoryStore, now: u64, body: &[u8]) {
 
 proptest! {
     #[test]
-    fn the_epoch_is_honest(commands in proptest::collection::vec((0..5000u64, command()), 1..60)) {
+    fn epoch_tracks_every_map_change(commands in proptest::collection::vec((0..5000u64, command()), 1..60)) {
         let (mut store, mut replica) = (MemoryStore::default(), MemoryStore::default());
         let mut before = ClusterView::default();
         before.map.groups = ClusterView::read(&store).unwrap().map.groups;

@@ -76,7 +76,7 @@ fn a_disk_may_move_to_another_host() {
 }
 
 #[test]
-fn nonsense_is_refused() {
+fn invalid_registrations_are_refused() {
     let good = || replica_registration(shard_node(0), &[GroupId(7)]);
     let mut cases = Vec::new();
     for address in [

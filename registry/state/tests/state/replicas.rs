@@ -83,7 +83,7 @@ fn deposed_leaders_and_former_members_raise_no_alarm() {
 }
 
 #[test]
-fn a_handover_is_no_outage_unless_it_fails() {
+fn only_a_failed_handover_is_an_outage() {
     let (mut registry, mut beats) = Registry::healthy();
     for (from, to) in [(0, 1), (1, 2)] {
         beats[from].leads.retain(|group| *group != GroupId(7));

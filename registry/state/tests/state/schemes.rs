@@ -30,7 +30,7 @@ fn widest(registry: &Registry) -> Vec<String> {
 }
 
 #[test]
-fn a_small_cluster_is_healthy_once_it_stores_what_it_has_room_for() {
+fn small_cluster_is_healthy_with_schemes_that_fit() {
     let (mut registry, mut beats) = Registry::healthy();
     for domain in 6..16 {
         for service in [hdd(domain).0, hdd(domain).0 + 1] {
@@ -96,7 +96,7 @@ fn the_scheme_that_cannot_be_written_is_named_before_the_widest() {
 }
 
 #[test]
-fn full_disks_are_told_of_also_where_nobody_stores_anything() {
+fn full_disks_are_reported_even_in_an_unused_class() {
     let (mut registry, mut beats) = Registry::healthy();
     registry
         .command(&note(&[used(StorageClass::Hdd, 4, 2)]))
@@ -136,7 +136,7 @@ fn reports_of_errors_are_honoured_as_far_as_the_parity_in_use_goes() {
 }
 
 #[test]
-fn what_nobody_uses_any_more_is_forgotten_unless_nothing_is_used() {
+fn unused_schemes_expire_unless_none_is_in_use() {
     let (mut registry, _) = Registry::healthy();
     let (wide, narrow) = (
         used(StorageClass::Hdd, 16, 4),
@@ -158,7 +158,7 @@ fn what_nobody_uses_any_more_is_forgotten_unless_nothing_is_used() {
 
 /// An operator who mends the policy of a small cluster does not wait for the old scheme to expire.
 #[test]
-fn the_policy_of_the_root_replaces_what_was_used_before() {
+fn root_policy_replaces_earlier_schemes() {
     let (mut registry, _) = Registry::healthy();
     let (wide, narrow) = (
         used(StorageClass::Hdd, 16, 4),
@@ -204,7 +204,7 @@ fn a_policy_that_fits_is_proposed() {
 }
 
 #[test]
-fn what_was_said_a_short_time_ago_is_no_news() {
+fn recently_reported_schemes_are_no_change() {
     let (mut registry, _) = Registry::healthy();
     let (first, second) = (
         used(StorageClass::Hdd, 4, 2),
@@ -222,7 +222,7 @@ fn what_was_said_a_short_time_ago_is_no_news() {
 }
 
 #[test]
-fn what_is_odd_is_refused() {
+fn invalid_scheme_reports_are_refused() {
     let (mut registry, _) = Registry::healthy();
     let list = Refusal::Invalid(InvalidArgument::List);
     let hdd = StorageClass::Hdd;

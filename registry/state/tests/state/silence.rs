@@ -38,7 +38,7 @@ fn silent_disks_become_stale_and_come_back() {
 }
 
 #[test]
-fn a_new_leader_has_heard_nobody_yet() {
+fn new_leader_restarts_the_silence_timers() {
     let mut registry = two();
     registry.seconds(7, &[]);
     registry.term = 2;
@@ -51,7 +51,7 @@ fn a_new_leader_has_heard_nobody_yet() {
 }
 
 #[test]
-fn an_outage_or_a_jumping_clock_makes_nobody_stale() {
+fn outage_or_clock_jump_makes_no_disk_stale() {
     let mut registry = two();
     // The leader was stopped for a day.
     registry.observe(24 * 3600 * 1000, vec![]);
@@ -77,7 +77,7 @@ fn a_pause_just_below_the_limit_counts() {
 }
 
 #[test]
-fn what_was_set_by_hand_stays() {
+fn manual_state_survives_silence() {
     let mut registry = two();
     let service = hdd(1);
     let state_by_hand = ServiceState::NoWrite;
@@ -104,7 +104,7 @@ fn fenced_disks_take_no_writes() {
 }
 
 #[test]
-fn nobody_reports_on_the_disk_of_another() {
+fn report_on_a_foreign_disk_is_ignored() {
     let mut registry = two();
     let epoch = registry.epoch();
     let mut beat = blocks_beat(0);

@@ -118,7 +118,7 @@ fn a_slow_disk_is_set_aside_and_taken_back() {
 }
 
 #[test]
-fn slow_together_is_not_slow() {
+fn uniformly_slow_disks_are_not_marked() {
     let (mut registry, beats) = cluster(16);
     let all: Vec<u32> = (0..16).collect();
     rounds(&mut registry, &beats, &all, 2_000_000, 10);
@@ -129,7 +129,7 @@ fn slow_together_is_not_slow() {
 }
 
 #[test]
-fn many_times_slower_below_the_floor_is_fast_enough() {
+fn latency_below_the_floor_is_never_slow() {
     let (mut registry, beats) = cluster(16);
     for _ in 0..10 {
         registry.seconds(ROUND_S, &beats);
@@ -146,7 +146,7 @@ fn many_times_slower_below_the_floor_is_fast_enough() {
 }
 
 #[test]
-fn without_peers_nobody_is_slow() {
+fn disk_without_peers_is_never_slow() {
     let (mut registry, beats) = cluster(3);
     rounds(&mut registry, &beats, &[1], 2_000_000, 10);
     assert_eq!(state(&registry, 1), ServiceState::Active);
@@ -178,7 +178,7 @@ fn slow_disks_yield_to_errors() {
 }
 
 #[test]
-fn a_person_has_the_last_word() {
+fn operator_overrides_the_slow_state() {
     let (mut registry, beats) = cluster(16);
     let set = |registry: &mut Registry, state| {
         let service = hdd(3);
@@ -314,7 +314,7 @@ fn guarded(registry: &Registry) {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     #[test]
-    fn the_guard_holds(
+    fn redundancy_guard_holds_under_random_events(
         domains in prop_oneof![Just(16u32), Just(14), Just(12), Just(6)],
         events in proptest::collection::vec(event(), 1..50),
     ) {
@@ -328,7 +328,7 @@ proptest! {
 }
 
 #[test]
-fn somebody_elses_disk_is_left_out() {
+fn latencies_of_a_foreign_disk_are_ignored() {
     let (mut registry, _) = cluster(16);
     let mut foreign = timed(3, 900_000);
     foreign.node = blocks(4);

@@ -108,7 +108,7 @@ fn a_damaged_directory_gets_a_new_name_at_once_and_never_acts_again() {
 }
 
 #[test]
-fn an_empty_directory_waits_until_nobody_acts_as_the_process() {
+fn empty_directory_waits_until_the_old_process_is_silent() {
     let mut registry = three();
     let heard = Succession::Waits(SuccessionWait::Heard(shard_node(0)));
     assert_eq!(name_successor(&mut registry, None, 100), heard);
@@ -119,7 +119,7 @@ fn an_empty_directory_waits_until_nobody_acts_as_the_process() {
 }
 
 #[test]
-fn who_is_not_the_one_that_was_bound_gets_nothing() {
+fn succession_refuses_a_wrong_incarnation_or_process() {
     let mut registry = three();
     assert_eq!(registry.refusal(&ask(Some(99), 100)), Refusal::Exists);
     assert_eq!(registry.refusal(&ask(None, 10)), Refusal::Exists); // nothing is lost
@@ -151,7 +151,7 @@ fn who_is_not_the_one_that_was_bound_gets_nothing() {
 }
 
 #[test]
-fn never_two_of_a_group_and_never_without_a_majority() {
+fn succession_needs_a_majority_and_runs_one_per_group() {
     let mut registry = three();
     let node = shard_node(1);
     let other = RegistryCommand::from(NameSuccessor {
@@ -182,7 +182,7 @@ fn never_two_of_a_group_and_never_without_a_majority() {
 }
 
 #[test]
-fn a_disk_that_fails_again_and_again_is_not_filled_again_and_again() {
+fn repeatedly_failing_disk_is_not_rebuilt_endlessly() {
     let mut registry = three();
     name_successor(&mut registry, Some(10), 100);
     let register = RegistryCommand::from(replica_registration(next(0), &[]));
@@ -293,7 +293,7 @@ fn the_registry_names_its_own_processes_one_at_a_time() {
 }
 
 #[test]
-fn the_registry_gives_up_no_process_that_it_needs() {
+fn registry_never_gives_up_a_needed_process() {
     let no_majority = Succession::Waits(SuccessionWait::NoMajority(GroupId::REGISTRY));
     // The last copy; two of three silent; members unknown.
     let (mut registry, _) = itself(1);

@@ -37,7 +37,7 @@ fn next_step(registry: &Registry) -> UpgradeStep {
 }
 
 #[test]
-fn the_level_rises_only_when_every_process_supports_it() {
+fn level_rises_only_with_support_of_every_process() {
     let mut registry = Registry::new();
     let (new, old) = (blocks(1), shard_node(0));
     registry.register(replica_registration(old, &[]));

@@ -196,12 +196,12 @@ fn end_once(made: &CrashTree, changes: u64, end: End) -> bool {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_wherever_the_power_goes() {
+fn power_cut_at_any_boundary_keeps_acknowledged_blocks() {
     end_everywhere(DiskLayout::Files);
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_from_packs_wherever_the_power_goes() {
+fn power_cut_at_any_boundary_keeps_acknowledged_packed_blocks() {
     end_everywhere(DiskLayout::FilesAndPacks);
 }
 

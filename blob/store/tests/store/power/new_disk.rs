@@ -18,7 +18,7 @@ fn make(path: &Path) -> Result<Disk, OpenError> {
 }
 
 #[test]
-fn a_disk_is_there_as_soon_as_it_is_made() {
+fn new_disk_survives_a_power_cut() {
     for changes in 0.. {
         let label = |path: &Path| make(path).map(|disk| disk.label().clone()).ok();
         let cut = with_power(

@@ -15,7 +15,7 @@ const WRITERS: u64 = 4;
 const BLOCKS_BEFORE_CUT: u64 = 60;
 
 #[test]
-fn nothing_acknowledged_is_lost_and_nothing_erased_comes_back() {
+fn power_cut_on_ext4_keeps_acknowledged_writes_and_erases() {
     LAYOUTS.into_iter().for_each(cut_again_and_again);
 }
 

@@ -15,7 +15,7 @@ const CUTS: u64 = 24;
 const WRITERS: u64 = 4;
 
 #[test]
-fn nothing_acknowledged_is_lost_when_the_power_goes_under_several_writers() {
+fn power_cut_under_concurrent_writers_keeps_acknowledged_blocks() {
     LAYOUTS.into_iter().for_each(cut_again_and_again);
 }
 

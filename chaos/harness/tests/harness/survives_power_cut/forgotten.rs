@@ -24,7 +24,7 @@ fn unmount(machine: MountedCrashFs) -> Result<CrashTree> {
 }
 
 #[test]
-fn the_power_of_everything_goes_and_what_was_not_synced_is_forgotten() -> Result<()> {
+fn cluster_survives_a_power_cut_that_drops_unsynced_data() -> Result<()> {
     let seed: u64 = rand::rng().random();
     println!("seed {seed:#x}");
     let disk = tempfile::tempdir()?;

@@ -7,7 +7,7 @@ use eggs_harness::{ClusterOptions, TestCluster};
 use super::{Acknowledged, check, write_until};
 
 #[test]
-fn a_power_cut_in_the_middle_of_a_copy() -> Result<()> {
+fn killing_all_processes_keeps_acknowledged_files() -> Result<()> {
     let cluster = TestCluster::start(ClusterOptions::default())?;
     let acknowledged = Acknowledged::default();
     write_until(&cluster, 0, 40, &acknowledged, || cluster.kill_everything())?;

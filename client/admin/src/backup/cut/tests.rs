@@ -152,7 +152,7 @@ impl CutRequests for Fake {
 }
 
 #[tokio::test]
-async fn a_cut_has_everything_once() {
+async fn cut_contains_each_item_exactly_once() {
     let mut moves = 0;
     for seed in 1..=300 {
         let cluster = Fake::new(seed);

@@ -43,7 +43,7 @@ fn file(dir: &Path) -> PathBuf {
 }
 
 #[tokio::test]
-async fn whole_pages_come_back_also_in_another_life() {
+async fn cached_pages_survive_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let cache = open(dir.path(), 16 * MIB);
     let size = 300_001;
@@ -77,7 +77,7 @@ async fn whole_pages_come_back_also_in_another_life() {
 }
 
 #[tokio::test]
-async fn it_stays_within_its_size_and_keeps_what_is_read() {
+async fn eviction_respects_the_size_limit_and_keeps_hot_pages() {
     let dir = tempfile::tempdir().unwrap();
     let cache = open(dir.path(), 16 * MIB);
     let favourite = ContentKey(7);
@@ -136,7 +136,7 @@ async fn torn_garbled_and_cut_files_are_misses() {
 }
 
 #[tokio::test]
-async fn bytes_that_change_under_it_are_noticed() {
+async fn external_changes_to_the_cache_file_are_detected() {
     let dir = tempfile::tempdir().unwrap();
     let cache = open(dir.path(), 16 * MIB);
     put(&cache, KEY, MIB, 0..MIB).await;
@@ -160,7 +160,7 @@ impl Drop for Mounted<'_> {
 }
 
 #[tokio::test]
-async fn a_full_disk_is_left_alone_and_what_is_there_is_read_again_later() {
+async fn full_disk_pauses_the_cache_and_keeps_its_content() {
     let dir = tempfile::tempdir().unwrap();
     let options = Some(c"size=4m");
     if mount("none", dir.path(), "tmpfs", MountFlags::empty(), options).is_err() {
@@ -188,7 +188,7 @@ async fn a_full_disk_is_left_alone_and_what_is_there_is_read_again_later() {
 }
 
 #[tokio::test]
-async fn what_waits_is_bounded() {
+async fn write_queue_is_bounded() {
     let dir = tempfile::tempdir().unwrap();
     let cache = open(dir.path(), 64 * MIB);
     let bytes = content(KEY, 0..8 * MIB);

@@ -34,7 +34,7 @@ fn slow(health: &ServiceHealth, now: Instant) -> Vec<BlockServiceId> {
 }
 
 #[test]
-fn one_read_of_all_probes_with_growing_pauses_and_the_others_keep_away() {
+fn one_read_probes_with_backoff_while_others_avoid_the_service() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     assert_eq!(health.status_at(SERVICE, began), ServiceStatus::Trusted);
@@ -45,7 +45,7 @@ fn one_read_of_all_probes_with_growing_pauses_and_the_others_keep_away() {
 }
 
 #[test]
-fn an_answer_ends_it_and_the_pauses_begin_anew() {
+fn answer_ends_suspicion_and_resets_the_backoff() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     health.record_at(SERVICE, ServiceFault::Failed, began);
@@ -59,7 +59,7 @@ fn an_answer_ends_it_and_the_pauses_begin_anew() {
 }
 
 #[test]
-fn time_alone_does_not_end_it() {
+fn suspicion_does_not_expire_with_time() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     health.record_at(SERVICE, ServiceFault::Slow, began);
@@ -75,7 +75,7 @@ fn time_alone_does_not_end_it() {
 }
 
 #[test]
-fn writes_keep_away_from_what_reads_suspect_and_probe_it_themselves() {
+fn writes_avoid_and_probe_services_that_reads_suspect() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     health.record_at(SERVICE, ServiceFault::Slow, began);
@@ -96,7 +96,7 @@ fn writes_keep_away_from_what_reads_suspect_and_probe_it_themselves() {
 }
 
 #[test]
-fn what_cannot_be_reached_takes_no_blocks_until_that_is_old_news() {
+fn unreachable_service_gets_no_blocks_until_the_failure_ages() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     health.record_at(SERVICE, ServiceFault::Failed, began);
@@ -117,7 +117,7 @@ fn what_cannot_be_reached_takes_no_blocks_until_that_is_old_news() {
 }
 
 #[test]
-fn between_two_probes_that_fail_it_stays_certain() {
+fn service_stays_failed_between_failing_probes() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     health.record_at(SERVICE, ServiceFault::Failed, began);
@@ -132,7 +132,7 @@ fn between_two_probes_that_fail_it_stays_certain() {
 }
 
 #[test]
-fn a_disk_that_takes_no_blocks_is_read_from_all_the_same() {
+fn write_ban_does_not_prevent_reads() {
     let health = ServiceHealth::default();
     let began = Instant::now();
     health.record_at(SERVICE, ServiceFault::WriteRefused, began);

@@ -61,7 +61,7 @@ fn a_replacement_goes_step_by_step_and_may_be_repeated() {
 }
 
 #[test]
-fn a_learner_votes_only_when_it_is_up_to_date() {
+fn learner_is_promoted_only_when_up_to_date() {
     let mut learning = change_context(&[0, 1, 2], &[3]);
     let behind = Err(ChangeError::Behind { node: node(3) });
     let entry = learning.progress.get_mut(&node(3)).unwrap();
@@ -93,7 +93,7 @@ fn one_change_at_a_time_and_an_interrupted_one_is_finished() {
 }
 
 #[test]
-fn no_step_leads_to_where_nobody_answers() {
+fn change_without_a_live_majority_is_refused() {
     let mut dead = change_context(&[0, 1, 2], &[]);
     dead.progress.remove(&node(1));
     let removed = dead.decide(MemberStep::Remove(node(2)));
@@ -162,7 +162,7 @@ fn memberships_that_may_follow_each_other_have_no_disjoint_majorities() {
 }
 
 #[test]
-fn places_stay_when_one_is_replaced() {
+fn replacement_keeps_the_other_preferred_leaders() {
     let leads = |voters: &[u32]| -> Vec<u32> {
         let voters = nodes(voters);
         (0..6)

@@ -77,14 +77,14 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_for_most_of_those_who_work_without_a_break() {
+    fn batches_include_most_busy_clients() {
         for clients in [16, 64, 256] {
             assert!(per_entry(clients) >= clients * 2 / 3, "{clients} clients");
         }
     }
 
     #[test]
-    fn few_commands_quick_entries_and_enough_who_wait_are_not_waited_for() {
+    fn linger_is_skipped_for_few_commands_fast_entries_or_a_long_queue() {
         let mut linger = LingerPolicy::default();
         let after = |linger: &mut LingerPolicy, answered, waiting, took| {
             linger.batch_to_wait_for(answered, waiting, took).is_some()
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn who_does_not_come_is_not_waited_for_again_soon() {
+    fn linger_backs_off_after_a_fruitless_wait() {
         let mut linger = LingerPolicy::default();
         let mut waits = 0;
         for _ in 0..10 * (PAUSE_ENTRIES + 1) {

@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn gathering_ends_with_the_last_one_wanted_or_with_patience() {
+    async fn batching_ends_at_the_wanted_count_or_the_timeout() {
         const LONG: Duration = Duration::from_secs(60);
         let queue = Arc::new(CommandQueue::new(100));
         assert!(push(&queue), "the first one proposes");

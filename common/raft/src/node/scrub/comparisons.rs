@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_is_repeated_until_it_is_equal_and_only_the_last_ends_a_finding() {
+    fn range_repeats_until_equal_and_only_the_last_clears_a_finding() {
         let (comparisons, group) = (Comparisons::default(), GroupId(1));
         let row = |table| {
             Some(StateKey {

@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reserve_takes_space_and_gives_it_back() {
+    fn reserve_file_takes_and_frees_space() {
         let dir = tempfile::tempdir().unwrap();
         const BYTES: u64 = 8 << 20;
         assert_eq!(look(dir.path()).unwrap().reserved_bytes, 0);

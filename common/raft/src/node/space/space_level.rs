@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_fills_and_empties() {
+    fn level_follows_a_filling_and_emptying_disk() {
         let mut level = Ample;
         let mut seen = Vec::new();
         for (available, reserved) in [
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn the_reserve_is_given_back_last_and_made_again_when_nobody_misses_it() {
+    fn reserve_is_freed_last_and_recreated_only_with_ample_space() {
         let what = |available, reserved| thresholds().reserve(&disk(available, reserved));
         assert_eq!(what(300, 50), ReserveAction::Keep);
         assert_eq!(what(16, 50), ReserveAction::Keep);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_group_is_as_its_majority() {
+    fn group_level_is_that_of_its_majority() {
         let of = |levels: &[SpaceLevel]| of_group(levels.iter().copied());
         assert_eq!(of(&[]), Ample);
         assert_eq!(of(&[Low]), Low);

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_written_stays_also_after_a_truncation() {
+    fn unwritten_entries_stay_in_memory_after_truncation() {
         let tail = LogTail::new(GroupId(1), &RecoveredLog::default());
         push(&tail, 0..100);
         tail.set_written(9);

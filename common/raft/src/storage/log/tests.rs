@@ -98,7 +98,7 @@ fn crash_image(dir: &Path, marked: u64) -> tempfile::TempDir {
 }
 
 #[tokio::test]
-async fn everything_comes_back() {
+async fn log_survives_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     append(&log, GROUP, 1, 0..10).await;
@@ -119,7 +119,7 @@ async fn everything_comes_back() {
 }
 
 #[tokio::test]
-async fn a_purge_and_a_truncation_come_back() {
+async fn purge_and_truncation_survive_reopening() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     let mut group = log.group(GROUP);
@@ -190,7 +190,7 @@ fn used_bytes(path: &Path) -> u64 {
 }
 
 #[tokio::test]
-async fn less_than_the_mark_is_a_lost_disk() {
+async fn log_shorter_than_the_mark_counts_as_a_lost_disk() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     fill(&log, 10).await;
@@ -241,7 +241,7 @@ async fn an_empty_store_with_a_mark_and_a_store_without_one_are_lost_disks() {
 }
 
 #[tokio::test]
-async fn a_record_that_is_not_the_one_that_was_written_is_refused() {
+async fn altered_record_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     fill(&log, 5).await;
@@ -275,7 +275,7 @@ async fn a_record_that_is_not_the_one_that_was_written_is_refused() {
 }
 
 #[tokio::test]
-async fn what_waits_together_is_synced_together() {
+async fn queued_writes_are_synced_together() {
     let dir = tempfile::tempdir().unwrap();
     let log = open(dir.path());
     let writes: Vec<_> = (0..64)
@@ -294,7 +294,7 @@ async fn what_waits_together_is_synced_together() {
 }
 
 #[tokio::test]
-async fn after_a_failed_write_nothing_is_tried_again() {
+async fn failed_write_is_never_retried() {
     let dir = tempfile::tempdir().unwrap();
     drop(open(dir.path()));
     let path = dir.path().join("log");

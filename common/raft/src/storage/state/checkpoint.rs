@@ -144,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn chunks_come_back_and_damage_is_seen() {
+    fn chunks_round_trip_and_damage_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("staged");
         let mut chunk = RowChunk::default();

@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_go_and_what_raft_knows_stays_until_a_checkpoint_comes() {
+    fn delete_removes_rows_and_keeps_raft_state_until_a_checkpoint() {
         let dir = tempfile::tempdir().unwrap();
         let state = open_state(dir.path());
         for group in NEIGHBOURS.into_iter().chain([GROUP]) {

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_follows_what_is_written() {
+    fn cached_rows_follow_writes() {
         let (mut rows, mut store) = (RowCache::default(), MemoryStore::default());
         let large = vec![9; VALUE_BYTES_MAX + 1];
         let steps: [&[Step<'_>]; 5] = [
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_dropped_is_not_kept() {
+    fn dropped_rows_leave_the_cache() {
         let (mut rows, mut store) = (RowCache::default(), MemoryStore::default());
         store.commit(&changes(&[(1, Some(b"one")), (2, Some(b"two"))]));
         let mut dropped = changes(&[]);
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_outlives_what_is_read_now_and_then_and_all_is_bounded() {
+    fn cache_is_bounded_and_keeps_hot_rows() {
         let (mut rows, store) = (RowCache::default(), MemoryStore::default());
         for at in 0..10 * ROWS_MAX {
             read(&mut rows, &store, &at.to_be_bytes());

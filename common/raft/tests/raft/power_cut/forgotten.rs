@@ -32,7 +32,7 @@ async fn end(cluster: &mut Cluster, machine: MountedCrashFs) -> CrashTree {
 
 /// RocksDB syncs the content of its directories. The directories themselves are ours to sync.
 #[tokio::test]
-async fn stores_are_there_as_soon_as_a_node_has_started() {
+async fn new_stores_are_durable_after_start() {
     let dir = tempfile::tempdir().unwrap();
     let mounted = dir.path().join("node0");
     std::fs::create_dir(&mounted).unwrap();
@@ -65,7 +65,7 @@ async fn work(cluster: &Cluster, machine: &MountedCrashFs, known: &Arc<Acknowled
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_is_there_whatever_else_was_forgotten() {
+async fn acknowledged_entries_survive_loss_of_unsynced_data() {
     let seed = rand::rng().random();
     println!("seed {seed:#x}");
     let mut rng = StdRng::seed_from_u64(seed);

@@ -13,7 +13,7 @@ const CUTS: u64 = 8;
 const VOLUME_BYTES: u64 = 512 << 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_was_acknowledged_is_there_after_power_cuts() {
+async fn acknowledged_entries_survive_power_cuts() {
     let dir = tempfile::tempdir().unwrap();
     let (image, mounted) = (dir.path().join("image"), dir.path().join("node0"));
     let Some(volume) = Ext4Volume::new(image, mounted, VOLUME_BYTES).unwrap() else {

@@ -150,7 +150,7 @@ fn settle(seed: u64) -> usize {
 }
 
 #[test]
-fn repairs_make_groups_of_different_moments_agree() {
+fn fixes_reconcile_groups_restored_from_different_times() {
     let seeds = std::env::var("EGGS_SEED").map_or(1..=300, |seed| {
         let seed = seed.parse().unwrap();
         seed..=seed

@@ -34,7 +34,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_asked_for_changes_and_ctime() {
+    fn set_attributes_changes_only_given_fields_and_ctime() {
         let mut bench = Bench::new();
         let file = bench.create_file("f");
         let before = bench.stat(file).unwrap();
@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn root_can_be_changed_and_what_is_not_there_cannot() {
+    fn set_attributes_accepts_root_and_refuses_missing_inodes() {
         let mut bench = Bench::new();
         let mode = |mode| AttributeChange {
             mode: Some(mode),

@@ -55,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_one_policy_of_each_kind_until_it_is_cleared() {
+    fn directory_keeps_one_policy_per_kind_until_cleared() {
         let mut bench = Bench::new();
         let stripe = Policy::Stripe(StripePolicy { stripe_bytes: 4096 });
         for policy in [inline(1), stripe.clone(), inline(2)] {

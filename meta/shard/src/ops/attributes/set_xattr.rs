@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_mode_says_whether_it_must_be_there() {
+    fn create_and_replace_modes_check_existence() {
         let mut bench = Bench::new();
         let replace = set(&mut bench, ROOT, "user.a", b"1", XattrMode::Replace);
         assert_eq!(replace, Err(Refusal::NoAttribute));
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn there_is_room_for_so_many_and_no_more() {
+    fn xattrs_beyond_the_limit_are_refused() {
         let mut bench = Bench::new();
         let large = vec![7; XATTR_VALUE_BYTES_MAX];
         let file = bench.create_file("f");
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn they_go_with_the_inode() {
+    fn destroying_an_inode_removes_its_xattrs() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         assert_eq!(

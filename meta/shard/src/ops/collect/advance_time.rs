@@ -28,7 +28,7 @@ mod tests {
     use crate::testing::Bench;
 
     #[test]
-    fn logged_time_stands_still_until_it_is_advanced() {
+    fn logged_time_changes_only_when_advanced() {
         let mut bench = Bench::new();
         bench.create_file("a");
         let before = bench.usage();

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_owns_nothing_takes_nothing_with_it() {
+    fn collecting_an_unowned_version_keeps_the_inode() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let change = RenameDentry {

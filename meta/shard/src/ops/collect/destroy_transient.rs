@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_linked_file_is_never_destroyed() {
+    fn published_file_is_never_destroyed() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         assert_eq!(bench.destroy(file), Err(Refusal::NotTransient));

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn only_servers_see_garbage_or_report_it() {
+    fn only_servers_list_or_report_garbage() {
         let mut bench = Bench::new();
         let query = ShardQuery::VisitGarbage {
             after: None,

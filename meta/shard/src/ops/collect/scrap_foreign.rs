@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_being_written_or_elsewhere_is_left_alone() {
+    fn abort_refuses_transient_files_and_other_shards() {
         let mut bench = Bench::new();
         let NewTransient { file: inode, .. } = bench.create_transient();
         let refused = bench.serve(ScrapForeign { inode });

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn new_places_are_where_no_block_is_that_stays() {
+    fn repair_targets_avoid_remaining_blocks() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let before = bench.extents(file);
@@ -257,7 +257,7 @@ mod tests {
     /// Two blocks are repaired at once. If one cannot be written, the old block stays in its
     /// domain.
     #[test]
-    fn no_new_place_is_where_another_block_was_that_is_healed_at_once() {
+    fn repair_targets_avoid_domains_of_other_blocks_in_the_batch() {
         let class = StorageClass::Hdd;
         for spare in 1..4 {
             let mut bench = Bench::new();
@@ -285,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_never_finished_becomes_garbage_and_the_file_stays_whole() {
+    fn unfinished_repair_becomes_garbage_and_keeps_the_file_intact() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let before = bench.extents(file);
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn fewer_places_than_asked_for_are_taken_and_none_is_refused() {
+    fn repair_accepts_fewer_targets_but_refuses_zero() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let services: Vec<_> = crate::state::services(&bench.extents(file)[0]).collect();
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_block_may_be_made_again_on_its_own_disk_if_there_is_no_other() {
+    fn repair_falls_back_to_the_disk_of_the_damaged_block() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let services: Vec<_> = crate::state::services(&bench.extents(file)[0]).collect();
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[test]
-    fn only_linked_files_are_healed_and_only_by_servers() {
+    fn repair_needs_a_published_file_and_a_server() {
         let mut bench = Bench::new();
         let transient = bench.create_transient();
         bench.add_extent(transient, 0).unwrap();

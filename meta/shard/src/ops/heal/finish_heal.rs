@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn degraded_files_are_found_until_they_are_whole() {
+    fn degraded_files_stay_listed_until_repaired() {
         let mut bench = Bench::new();
         bench.map = map_of(5);
         let file = bench.create_transient();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_who_heal_the_same_extent_one_is_refused() {
+    fn second_concurrent_repair_of_an_extent_is_refused() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let first = begin(&mut bench, file, &[3]);

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_given_only_if_it_is_free_and_the_source_stands_for_the_file() {
+    fn hard_link_needs_a_free_name_and_a_matching_source() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let other = bench.create_file("b");
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn renames_keep_both_names_and_one_onto_the_other_does_nothing() {
+    fn rename_keeps_both_hard_links_and_is_a_no_op_between_them() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         add(&mut bench, "a", "b", file).unwrap();

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn discarding_an_older_version_renews_its_age_and_keeps_it_restorable() {
+    fn discarded_older_version_gets_a_new_age_and_stays_restorable() {
         let mut bench = Bench::new();
         let [first, second] = [write(&mut bench), write(&mut bench)];
         let marker = mark(&mut bench, None).unwrap();

@@ -79,7 +79,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_marker_follows_the_file_that_it_deletes() {
+    fn marker_follows_the_deleted_file() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let marker = mark(&mut bench, Some(file)).unwrap();

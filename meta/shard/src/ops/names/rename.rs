@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_the_way_decides() {
+    fn rename_refuses_incompatible_targets() {
         let mut bench = Bench::new();
         bench.create_file("f");
         bench.create_file("g");

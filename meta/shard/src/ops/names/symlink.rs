@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_device_has_its_number_for_a_size_and_stays_one() {
+    fn device_keeps_its_kind_and_reports_its_number_as_size() {
         let mut bench = Bench::new();
         make(&mut bench, BLOCK_DEVICE | 0o640, b"2049").unwrap();
         let inode = bench.lookup(ROOT, "a").unwrap();

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_file_comes_back_once() {
+    fn undelete_restores_a_file_once() {
         let mut bench = Bench::new();
         let file = bench.create_big_file("a");
         let before = bench.stat(file).unwrap();
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_taken_name_is_not_touched_unless_it_may_be() {
+    fn undelete_replaces_a_taken_name_only_if_permitted() {
         let mut bench = Bench::new();
         let first = bench.create_file("a");
         let old = unlink(&mut bench, "a");
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mark_is_final_and_what_was_moved_away_stays_there() {
+    fn undelete_refuses_marked_and_renamed_versions() {
         let mut bench = Bench::new();
         bench.create_file("a");
         let old = unlink(&mut bench, "a");

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn versions_keep_their_order_when_the_date_steps_back_and_is_repaired() {
+    fn versions_keep_their_order_when_the_date_steps_back_and_is_fixed() {
         let mut bench = Bench::new();
         let mut written = vec![add_version(&mut bench)];
         bench.date_ahead_ms = 2 * DAY_MS;
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn repair_sets_future_attributes_to_the_present() {
+    fn fix_sets_future_attributes_to_the_present() {
         let mut bench = Bench::new();
         let old = bench.create_file("old");
         let before = bench.stat(old).unwrap();

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn an_abandoned_directory_is_gone_unless_it_holds_something() {
+    fn abandoned_directory_is_removed_only_if_empty() {
         let mut bench = Bench::new();
         let dir = directory_id(ShardId(0), 5);
         create(&mut bench, dir, T1).unwrap();

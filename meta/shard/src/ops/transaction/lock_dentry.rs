@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_locked_name_is_locked_for_everyone_else() {
+    fn locked_name_refuses_other_requests() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let held = Ok(ShardReply::DentryLocked(LockedDentry { inode: Some(file) }));
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_be_locked_depends_on_what_is_there() {
+    fn lock_checks_existence_and_kind_of_the_entry() {
         let mut bench = Bench::new();
         let file = bench.create_file("f");
         let dir = bench.create_directory("d", 1);

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn others_cannot_release_and_keep_changes_nothing() {
+    fn foreign_release_is_ignored_and_keep_only_unlocks() {
         let mut bench = Bench::new();
         let file = bench.create_file("a");
         let before = bench.stat(ROOT).unwrap();
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_not_set_to_a_file_of_this_shard_that_is_not_linked() {
+    fn name_cannot_be_set_to_an_unpublished_local_file() {
         let mut bench = Bench::new();
         let NewTransient { file: inode, .. } = bench.create_transient();
         lock_target(&mut bench, ROOT, "a", Replace::Never);

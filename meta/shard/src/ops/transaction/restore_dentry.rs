@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_comes_back_with_its_policies_and_every_step_may_be_repeated() {
+    fn directory_is_restored_with_its_policies_and_steps_are_idempotent() {
         let (mut bench, dir, old) = removed();
         for _ in 0..2 {
             assert_eq!(bench.serve(revive(dir, T2)), DONE);
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_locked_only_if_it_is_free_and_the_version_is_there() {
+    fn restore_lock_needs_a_free_name_and_an_existing_version() {
         let (mut bench, dir, old) = removed();
         bench.serve(revive(dir, T2)).unwrap();
         bench.create_file("f");

@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_stays_on_its_services_unless_they_are_excluded_or_gone() {
+    fn file_keeps_its_services_unless_excluded_or_gone() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         let services = |placed: &[PlacedBlock]| -> BTreeSet<BlockServiceId> {

@@ -37,7 +37,7 @@ mod tests {
     use crate::testing::{Answer, Bench};
 
     #[test]
-    fn holes_may_be_as_large_as_a_file_and_many_of_them_overflow_nothing() {
+    fn holes_up_to_the_file_size_limit_do_not_overflow() {
         let mut bench = Bench::new();
         for _ in 0..20 {
             let NewTransient { file, cookie } = bench.create_transient();

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_proofs_again_are_fine_and_others_are_not() {
+    fn repeat_succeeds_only_with_the_same_proofs() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         let placed = bench.add_extent(file, 0).unwrap();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_has_not_caught_up_says_to_ask_again() {
+    fn lagging_leader_asks_for_a_retry() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         let before = bench.store.clone();

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_leaves_no_file() {
+    fn refusal_leaves_no_file() {
         let mut bench = Bench::new();
         let mut odd = new_extent();
         odd.checksums.pop();

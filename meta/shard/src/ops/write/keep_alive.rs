@@ -25,7 +25,7 @@ mod tests {
     use crate::testing::Bench;
 
     #[test]
-    fn each_change_extends_the_deadline_until_it_has_passed() {
+    fn each_change_extends_an_unexpired_deadline() {
         let mut bench = Bench::new();
         let NewTransient { file, cookie } = bench.create_transient();
         for _ in 0..3 {

@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn it_takes_the_cookie_and_a_deadline_that_has_not_passed() {
+    fn publish_needs_the_cookie_and_an_unexpired_deadline() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         let forged = NewTransient {

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_choice_made_for_other_blocks_is_to_be_made_again() {
+    fn outdated_placement_must_be_chosen_again() {
         let mut bench = Bench::new();
         let file = bench.create_transient();
         bench.add_extent(file, 0).unwrap();

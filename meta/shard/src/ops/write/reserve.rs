@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn their_number_is_limited() {
+    fn reservation_count_is_limited() {
         let mut bench = Bench::new();
         let range = Err(Refusal::Invalid(InvalidArgument::Range));
         assert_eq!(reserve(&mut bench, 0), range);

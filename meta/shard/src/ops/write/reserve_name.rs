@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_clients_that_want_a_name_for_themselves_one_wins() {
+    fn one_of_several_reservations_of_a_name_wins() {
         let mut bench = Bench::new();
         let (first, second) = (bench.create_transient(), bench.create_transient());
         assert_eq!(reserve(&mut bench, first, "a"), DONE);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn others_may_replace_what_is_going_to_have_the_name() {
+    fn replacing_publish_overrides_a_reservation() {
         let mut bench = Bench::new();
         let (first, second) = (bench.create_transient(), bench.create_transient());
         assert_eq!(reserve(&mut bench, first, "a"), DONE);

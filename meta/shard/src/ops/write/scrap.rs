@@ -30,7 +30,7 @@ mod tests {
     use crate::testing::Bench;
 
     #[test]
-    fn a_scrapped_file_can_be_destroyed_at_once_and_not_be_linked() {
+    fn aborted_file_can_be_destroyed_at_once_but_not_published() {
         let mut bench = Bench::new();
         let NewTransient { file, cookie } = bench.create_transient();
         let early = bench.destroy(file);

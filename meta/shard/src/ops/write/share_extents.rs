@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_being_written_is_not_shared() {
+    fn transient_source_is_not_shared() {
         let mut bench = Bench::new();
         let [one, other] = [bench.create_transient(), bench.create_transient()];
         bench.add_inline(one, 0).unwrap();
@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn an_extent_is_copied_when_very_many_files_have_it() {
+    fn extent_with_too_many_sharers_is_copied() {
         let mut bench = Bench::new();
         let old = original(&mut bench);
         for _ in 1..SHARERS_MAX {

@@ -89,7 +89,7 @@ fn newest_snapshot(bench: &Bench, text: &str) -> Snapshot {
 }
 
 #[test]
-fn whatever_gives_a_file_its_name_lets_the_name_carry_it() {
+fn every_naming_operation_caches_attributes_in_the_dentry() {
     let mut bench = Bench::new();
     bench.create_file("small");
     bench.create_big_file("big");
@@ -120,7 +120,7 @@ fn whatever_gives_a_file_its_name_lets_the_name_carry_it() {
 }
 
 #[test]
-fn what_changes_of_a_file_changes_in_its_name() {
+fn file_changes_update_the_cached_attributes() {
     let mut bench = Bench::new();
     let small = bench.create_file("small");
     let big = bench.create_big_file("big");
@@ -155,7 +155,7 @@ fn what_changes_of_a_file_changes_in_its_name() {
 
 /// Between two steps of a rename across directories, a file has two names.
 #[test]
-fn one_name_carries_a_file_at_a_time() {
+fn only_one_dentry_caches_a_file() {
     let mut bench = Bench::new();
     let dir = bench.create_directory("d", 1);
     let file = bench.create_file("f");
@@ -200,7 +200,7 @@ fn one_name_carries_a_file_at_a_time() {
 /// No two names with the same hash are known. So the test stores a name under the hash of another
 /// one.
 #[test]
-fn of_names_that_share_a_hash_the_one_of_the_file_is_changed() {
+fn update_picks_the_right_dentry_among_colliding_names() {
     let mut bench = Bench::new();
     let (a, b) = (bench.create_file("a"), bench.create_file("b"));
     let other = dentry(&bench, ROOT, "b");
@@ -250,7 +250,7 @@ fn edit_carrier(bench: &mut Bench, file: InodeId, change: impl FnOnce(&mut Optio
 }
 
 #[test]
-fn names_that_carry_nothing_are_as_good() {
+fn dentries_without_cached_attributes_still_work() {
     let mut bench = Bench::new();
     let old = bench.create_file("old");
     bench.create_file("new");
@@ -263,7 +263,7 @@ fn names_that_carry_nothing_are_as_good() {
 }
 
 #[test]
-fn what_is_carried_wrongly_is_found_and_put_right() {
+fn wrong_cached_attributes_are_found_and_fixed() {
     let mut bench = Bench::new();
     let (a, b) = (bench.create_file("a"), bench.create_file("b"));
     let sound = bench.store.clone();

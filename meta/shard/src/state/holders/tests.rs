@@ -134,7 +134,7 @@ fn a_restored_shard_reports_and_watches_again() {
 }
 
 #[test]
-fn an_audit_finds_a_lost_holder_and_a_recount_restores_it() {
+fn fsck_finds_and_recount_restores_a_lost_holder() {
     let mut bench = Bench::new();
     let file = bench.create_file("f");
     bench.while_broken(|bench| {

@@ -330,7 +330,7 @@ fn a_file_in_use_is_counted_exactly() {
 }
 
 #[test]
-fn one_thing_is_counted_at_a_time() {
+fn only_one_recount_runs_at_a_time() {
     let mut crowd = Crowd::new(1);
     let bench = &mut crowd.bench;
     let mut send = |repair| bench.serve(ShardChange::Repair(repair));

@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_calm_after_some_quiet_rounds_and_until_the_first_busy_one() {
+    fn idle_begins_after_quiet_rounds_and_ends_with_a_busy_one() {
         let load = &mut LoadMonitor::default();
         assert_eq!(rounds(load, (BUSY_CHANGED, 0), 20), [false; 20]);
         assert_eq!(rounds(load, (BUSY_CHANGED - 1, 0), 4), [false; 4]);

@@ -31,7 +31,7 @@ fn eventually(what: &str, is_so: impl Fn() -> bool) {
 }
 
 #[test]
-fn files_wait_to_be_merged_until_there_are_many_or_it_is_calm() {
+fn compaction_waits_for_many_files_or_idle_time() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     let tables = TABLES.map(|spec| spec.table);
@@ -69,7 +69,7 @@ fn files_wait_to_be_merged_until_there_are_many_or_it_is_calm() {
 }
 
 #[test]
-fn what_is_being_merged_early_waits_again_when_it_is_busy() {
+fn early_compaction_stops_under_load() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     let table = TABLES[0].table;
@@ -85,7 +85,7 @@ fn what_is_being_merged_early_waits_again_when_it_is_busy() {
 }
 
 #[tokio::test]
-async fn a_node_catches_up_when_it_is_calm_and_waits_again_when_it_has() {
+async fn idle_node_compacts_and_then_restores_its_triggers() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     let table = TABLES[0].table;
@@ -106,7 +106,7 @@ async fn a_node_catches_up_when_it_is_calm_and_waits_again_when_it_has() {
 }
 
 #[tokio::test]
-async fn a_node_does_not_merge_while_many_read() {
+async fn heavy_reads_delay_compaction() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     flush(&state, FILES_WHEN_BUSY - 1);
@@ -132,7 +132,7 @@ async fn a_node_does_not_merge_while_many_read() {
 }
 
 #[test]
-fn what_is_done_is_counted_in_rows() {
+fn load_is_counted_in_rows() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     let mut changes = Changes::default();
@@ -154,7 +154,7 @@ fn what_is_done_is_counted_in_rows() {
 }
 
 #[test]
-fn replies_are_not_merged_because_it_is_calm() {
+fn idle_compaction_skips_reply_tables() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     flush(&state, FILES_WHEN_IDLE);

@@ -56,7 +56,7 @@ fn seen(reader: &GroupReader<'_>) -> u64 {
 }
 
 #[test]
-fn who_reads_from_an_index_on_sees_it_or_nothing() {
+fn read_at_index_never_sees_older_state() {
     for seed in 0..30 {
         let dir = tempfile::tempdir().unwrap();
         let state = open_state(dir.path());
@@ -108,7 +108,7 @@ fn who_reads_from_an_index_on_sees_it_or_nothing() {
 
 /// Reads from the store never overwrite newer cached data.
 #[test]
-fn what_is_known_does_not_go_back() {
+fn applied_index_never_decreases() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     let slot = &state.slot(GROUP);

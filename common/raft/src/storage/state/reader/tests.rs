@@ -101,7 +101,7 @@ fn a_reader_sees_the_moment_of_its_first_read() {
 
 /// Every entry writes one number into all rows. A reader must never see two numbers.
 #[test]
-fn nobody_sees_half_an_entry() {
+fn readers_never_see_a_partial_entry() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     let slot = state.slot(GROUP);

@@ -63,7 +63,7 @@ fn drawn(dice: &mut StdRng) -> Changes {
 /// Entries, writes of the buffer, and readers in random order. Each reader sees the state after the
 /// last entry before it.
 #[test]
-fn readers_see_what_is_pending_as_if_it_was_written() {
+fn readers_see_buffered_writes() {
     for seed in 0..20 {
         let dir = tempfile::tempdir().unwrap();
         let state = open_state(dir.path());
@@ -122,7 +122,7 @@ fn a_crash_leaves_the_state_after_a_whole_entry() {
 }
 
 #[test]
-fn a_flush_loses_nothing_and_much_is_not_kept_waiting() {
+fn flush_keeps_all_rows_and_the_buffer_is_bounded() {
     let dir = tempfile::tempdir().unwrap();
     let table = TABLES[0].table;
     {
@@ -144,7 +144,7 @@ fn a_flush_loses_nothing_and_much_is_not_kept_waiting() {
 }
 
 #[test]
-fn a_checkpoint_takes_the_place_of_what_is_pending_too() {
+fn checkpoint_replaces_buffered_writes() {
     let dir = tempfile::tempdir().unwrap();
     let state = open_state(dir.path());
     let table = TABLES[0].table;

@@ -272,7 +272,7 @@ fn totals_count_blocks_once_that_two_versions_share() {
 }
 
 #[test]
-fn content_that_is_not_kept_can_be_read_until_it_expires() {
+fn unretained_content_is_readable_until_expiry() {
     let mut bench = Bench::new();
     let file = bench.create_file("a");
     let one = rewrite(&mut bench, file, b"one", KeepOld::Sometimes);
@@ -288,7 +288,7 @@ fn content_that_is_not_kept_can_be_read_until_it_expires() {
 }
 
 #[test]
-fn a_version_is_found_after_it_was_restored_and_replaced_again() {
+fn version_is_found_after_restore_and_second_replace() {
     let mut bench = Bench::new();
     let (file, other) = (bench.create_file("a"), bench.create_file("other"));
     let one = rewrite(&mut bench, file, b"one", KeepOld::Always);
@@ -361,7 +361,7 @@ fn the_place_decides_where_the_old_content_goes() {
 }
 
 #[test]
-fn a_turn_keeps_other_clients_from_committing_until_it_expires() {
+fn turn_blocks_commits_of_other_clients_until_expiry() {
     let mut bench = Bench::new();
     let file = bench.create_file("a");
     let (client, continues, locks) = (2, false, vec![TURN]);

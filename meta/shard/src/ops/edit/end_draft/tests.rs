@@ -42,7 +42,7 @@ fn old_content(bench: &Bench) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn a_new_file_is_hidden_until_it_is_shown() {
+fn new_file_is_hidden_until_shown() {
     let mut bench = Bench::new();
     let new = draft(&mut bench, terms(place("a"), None));
     let NewContent { file, cookie, .. } = new;
@@ -123,7 +123,7 @@ fn a_deadline_does_not_show_a_draft_over_a_later_change() {
 }
 
 #[test]
-fn a_draft_is_set_aside_if_its_file_is_gone_and_dropped_if_it_is_empty() {
+fn draft_of_a_removed_file_is_set_aside_or_dropped_if_empty() {
     let mut bench = Bench::new();
     let inode = bench.create_file("a");
     let new = draft(&mut bench, terms(place("a"), Some(inode)));
@@ -264,7 +264,7 @@ fn a_draft_keeps_its_reserved_name_and_its_directory() {
 }
 
 #[test]
-fn saving_other_content_discards_what_the_file_had() {
+fn saving_new_content_discards_the_previous_content() {
     let mut bench = Bench::new();
     let (first, content) = (bench.block_content(), bench.block_content());
     let (NewContent { file, cookie, .. }, gone) = (first.clone(), content.file);
@@ -333,7 +333,7 @@ fn a_draft_can_be_shared_and_healed_but_not_written_like_a_transient_file() {
 }
 
 #[test]
-fn an_audit_finds_missing_and_stale_entries_of_drafts() {
+fn fsck_finds_missing_and_stale_draft_entries() {
     let mut bench = Bench::new();
     let new = draft(&mut bench, terms(place("a"), None));
     let found = |bench: &Bench| -> Vec<(FindingCode, Option<InodeId>)> {
